@@ -23,7 +23,8 @@ from computation.reachability.rules import INGRESS
 from computation.steps import run
 
 LIMITS: Final = (
-    "computed from manifests: the addresses that a cluster assigns and its source NAT are not known"
+    "computed from manifests: the addresses that a cluster assigns and its source NAT are not known, "
+    "and Egresses are not evaluated"
 )
 
 

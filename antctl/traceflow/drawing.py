@@ -60,6 +60,8 @@ def step_text(step: Document, source: str) -> str:
     if component == "LB":
         target = step.get("pod") or step.get("translatedDstIP")
         return f"the Service's endpoint is {target}" if target else "to kube-proxy, which finds an endpoint"
+    if component == "Egress" and action == "Dropped":
+        return f"dropped: Egress {step.get('egress')} has no working address"
     if component == "Egress":
         where = f" on Node {step['egressNode']}" if step.get("egressNode") else ""
         return f"leaves with {step.get('egressIP')} of Egress {step.get('egress')}{where}"

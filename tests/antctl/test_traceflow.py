@@ -178,6 +178,8 @@ Succeeded
         ({"component": "NetworkPolicy", "action": "Denied"}, "│ denied by a policy that has gone meanwhile"),
         ({"component": "Forwarding", "action": "Delivered"}, "▼ delivered to the Node itself"),
         ({"component": "Forwarding", "action": "Forwarded"}, "│ on to the host's routes"),
+        ({"component": "Egress", "action": "Dropped", "egress": "out"},
+         "✗ dropped: Egress out has no working address"),
         ({"component": "Routing", "action": "Lost"}, "│ Routing: Lost"),
     ],
 )  # fmt: skip

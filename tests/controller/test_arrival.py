@@ -21,9 +21,21 @@ def end(*ips: str) -> End:
     return End(addresses=tuple(Address(4, int(ip_address(ip))) for ip in ips))
 
 
-def egress(ip: str = "192.0.2.9", assigned: bool = True) -> dict[str, Any]:
-    return {"spec": {"egressIP": ip}, "status": {"egressIP": ip if assigned else ""}}
+def egress(ip: str = "192.0.2.9", assigned: bool = True, **spec: Any) -> dict[str, Any]:
+    return {
+        "spec": {"egressIP": ip, **spec},
+        "status": {"egressIP": ip, "egressNode": "m"} if assigned else {},
+    }
 
+
+def several(*nodes: str) -> dict[str, Any]:
+    """Return an Egress with 192.0.2.9, 192.0.2.8 and so on. The Node "near" is in the Pod's zone."""
+    placed = [{"egressIP": f"192.0.2.{9 - at}", "egressNode": node} for at, node in enumerate(nodes)]
+    return {"spec": {"egressIPs": [each["egressIP"] for each in placed]}, "status": {"assignments": placed}}
+
+
+PARTNER = egress("192.0.2.8", destinations=[{"cidr": "198.51.100.0/24", "except": ["198.51.100.8/32"]}])
+STRANDED = egress(assigned=False, externalIPPool="p", strictEnforcement=True)
 
 CASES = {
     "same subnet": (USUAL, [], NEAR, [NODE]),
@@ -36,7 +48,18 @@ CASES = {
     "exceptCIDRs": ({**USUAL, "exceptCIDRs": ["192.0.2.0/24"]}, [egress()], NEAR, [NODE]),
     "other family": (USUAL, [egress("fd00::9")], NEAR, [NODE]),
     "empty pool": (USUAL, [egress("")], NEAR, [NODE]),
-    "on no node": (USUAL, [egress(assigned=False)], NEAR, [EGRESS, NODE]),
+    "on no node": (USUAL, [egress(assigned=False)], NEAR, [EGRESS]),
+    "no eligible node": (USUAL, [egress(assigned=False, externalIPPool="p")], NEAR, [NODE]),
+    "destination": (USUAL, [egress(), PARTNER], FAR, ["192.0.2.8 of Egress 1"]),
+    "other destination": (USUAL, [PARTNER], NEAR, [NODE]),
+    "exception": (USUAL, [egress(), PARTNER], "198.51.100.8", [EGRESS]),
+    "several addresses": (USUAL, [several("a", "b", "")], FAR, [EGRESS, "192.0.2.8 of Egress 0"]),
+    "own zone": (USUAL, [several("a", "near")], FAR, ["192.0.2.8 of Egress 0"]),
+    "the older wins": (USUAL, [several("a"), egress("192.0.2.8")], FAR, [EGRESS]),
+    "strict": (USUAL, [STRANDED, egress("192.0.2.8")], FAR, []),
+    "strict, other family": (USUAL, [egress("fd00::9", strictEnforcement=True)], FAR, []),
+    "strict, exceptCIDRs": ({**USUAL, "exceptCIDRs": ["192.0.2.0/24"]}, [STRANDED], NEAR, [NODE]),
+    "strict, another not fetched": (USUAL, [STRANDED, {}], FAR, ["the IP of Egress 1"]),
     "Egress not fetched": (USUAL, [{}], NEAR, ["the IP of Egress 0", NODE]),
     "malformed": ([], [], NEAR, [NODE, "203.0.113.1 of Node n", "10.0.1.1 of Node n", OWN]),
 }
@@ -51,4 +74,6 @@ def test_addresses(nat: Any, egresses: list[Any], machine: str, expected: list[s
     }
     named = {str(number): each for number, each in enumerate(egresses)}
     origin = arrival.Origin(end("10.0.1.5"), end("192.0.2.1", "203.0.113.1", "10.0.1.1"), "n", list(named))
-    assert list(arrival.possible(origin, source_ips.ways(agent, named, ip_address(machine)))) == expected
+    ways = source_ips.ways(agent, named, ip_address(machine), lambda node: node == "near")
+    assert list(arrival.possible(origin, ways)) == expected
+    assert ways.dropped == (not expected)

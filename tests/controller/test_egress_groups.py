@@ -1,13 +1,15 @@
-"""The groups of Egresses through the real processes: from the Kubernetes API to the nodes and to kubectl."""
+"""Egresses through the real processes: their groups, the condition Overruled, and ConnectionReviews."""
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from client.resources import CP_EGRESS_GROUPS, EGRESSES
+from apis.antrea.sourcenat import ANNOTATION
+from client.resources import AGENT_INFOS, CP_EGRESS_GROUPS, EGRESSES, NODES, PODS
 from tests.controller.control_plane import ControlPlane, running, watching
 from tests.controller.test_native_policies import node, pod
 from tests.support.waiting import API_ERRORS, eventually
@@ -39,6 +41,8 @@ async def test_each_node_has_its_pods_of_an_egress(tmp_path: Path) -> None:
         table = await plane.kube.get(CP_EGRESS_GROUPS.path(), accept=TABLE)
         assert b'"cells":["out","0001-01-01T00:00:00Z"]' in table
         await check_streams(plane)
+        await check_overruled(plane)
+        await check_reviews(plane)
 
 
 async def check_streams(plane: ControlPlane) -> None:
@@ -66,3 +70,72 @@ async def check_streams(plane: ControlPlane) -> None:
         for events in (upstreams, ours):
             _, gone = await events.until(lambda kind, _: kind == "DELETED")
             assert gone["metadata"]["name"] == "out"
+
+
+async def check_overruled(plane: ControlPlane) -> None:
+    async def expect(**reasons: str) -> dict[str, Any]:
+        found: dict[str, Any] = {}
+
+        async def written() -> bool:
+            found.clear()
+            for each in (await plane.json(EGRESSES.path()))["items"]:
+                for condition in each.get("status", {}).get("conditions", ()):
+                    assert (condition["type"], condition["status"]) == ("Overruled", "True")
+                    found[each["metadata"]["name"]] = condition
+            return {name: each["reason"] for name, each in found.items()} == reasons
+
+        await eventually(written, f"the reasons are {reasons}", ignoring=API_ERRORS)
+        return found
+
+    await plane.create(
+        egress("all", podSelector={}), egress("bank", podSelector={"matchLabels": {"app": "b"}})
+    )
+    message = (await expect(bank="OlderEgress"))["bank"]["message"]
+    assert "Egress all (older) for 0.0.0.0/0. A Pod that already uses this Egress may keep it" in message
+    await plane.kube.patch(EGRESSES.path("bank", "", "status"), {"status": {"conditions": None}})
+    await expect(bank="OlderEgress")
+
+    await plane.kube.patch(EGRESSES.path("bank"), {"spec": {"destinations": [{"cidr": "198.51.100.0/24"}]}})
+    message = (await expect(all="MoreSpecificDestination"))["all"]["message"]
+    assert "Egress bank (more specific) for 198.51.100.0/24. If" in message
+    for label, reasons in (("other", {}), ("b", {"all": "MoreSpecificDestination"})):
+        await plane.kube.patch(PODS.path("b", "default"), {"metadata": {"labels": {"app": label}}})
+        await expect(**reasons)
+    await plane.kube.delete(EGRESSES.path("bank"))
+    await expect()
+
+
+async def check_reviews(plane: ControlPlane) -> None:
+    async def expect(verdict: str, step: str, **destination: str) -> None:
+        source = {"pod": {"namespace": "default", "name": "a"}}
+        body = {"spec": {"source": source, "destination": destination or {"ip": "203.0.113.9"}, "port": 80}}
+
+        async def answered() -> bool:
+            for path in ("connectionreviews", "namespaces/default/localconnectionreviews"):
+                review = await plane.kube.create(f"/apis/reachability.antrea.io/v1alpha1/{path}", body)
+                status = json.loads(review)["status"]
+                if status["verdict"] != verdict or step not in status["paths"][0]["steps"][0]:
+                    return False
+            return True
+
+        await eventually(answered, f"{verdict}: {step}", ignoring=API_ERRORS)
+
+    await plane.kube.patch(
+        PODS.path("a", "default", "status"), {"status": {"podIP": "10.0.0.2", "podIPs": [{"ip": "10.0.0.2"}]}}
+    )
+    ips = ["192.0.2.1", "192.0.2.2"]
+    spec = {"egressIP": None, "egressIPs": ips, "strictEnforcement": True}
+    await plane.kube.patch(EGRESSES.path("all"), {"spec": spec})
+    await expect("Unknown", "Egress all has no working IPv4 address")  # the agent has not reported
+    report = {"metadata": {"annotations": {ANNOTATION: '{"masquerade": true, "egress": true}'}}}
+    await eventually(
+        lambda: plane.kube.patch(AGENT_INFOS.path("n1"), report), "n1 reports", ignoring=API_ERRORS
+    )
+    await expect("Denied", "Egress all has no working IPv4 address")
+    await expect("Allowed", "not evaluated for a domain name", fqdn="example.com")
+
+    placed = [{"egressIP": ips[0], "egressNode": "n2"}, {"egressIP": ips[1], "egressNode": "n1"}]
+    await plane.kube.patch(EGRESSES.path("all", "", "status"), {"status": {"assignments": placed}})
+    await expect("Allowed", "as 192.0.2.1 of Egress all or 192.0.2.2 of Egress all")
+    await plane.kube.patch(NODES.path("n1"), {"metadata": {"labels": {"topology.kubernetes.io/zone": "a"}}})
+    await expect("Allowed", "as 192.0.2.2 of Egress all")

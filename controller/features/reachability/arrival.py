@@ -7,11 +7,13 @@ The source is a Node IP, an Egress IP or the Pod IP. Rules are evaluated for eac
 from __future__ import annotations
 
 import asyncio
+import warnings
 from collections.abc import Generator
 from ipaddress import IPv4Address, IPv6Address
 from typing import NamedTuple
 
 from apis.addresses import to_bytes
+from apiserver.resources import Object
 from client.resources import AGENT_INFOS, EGRESSES
 from client.rest import RestClient
 from computation.egresses import EgressGroup
@@ -32,7 +34,7 @@ from computation.reachability.rules import INGRESS, Rule, Rules
 from controller.features.reachability import source_ips
 
 Arrivals = dict[str, End]  # keyed by description, most likely first
-MOST_EGRESSES = 8  # fetched per review; the IPs of any others count as unknown
+MOST_EGRESSES = 32  # fetched per review; the IPs of any others count as unknown
 
 
 class Origin(NamedTuple):
@@ -53,12 +55,23 @@ def origin(graph: Graph, pod: Endpoint, own: End) -> Generator[None, None, Origi
     return Origin(own, node, pod.node, egresses)
 
 
+async def fetch_egresses(kube: RestClient, names: list[str]) -> dict[str, Object]:
+    """Return the Egresses by name, with {} for each that was not read."""
+    found: dict[str, Object] = {name: {} for name in names}
+    slots = asyncio.Semaphore(8)
+
+    async def fetch(name: str) -> None:
+        async with slots:
+            found[name] = await source_ips.fetch(kube, EGRESSES.path(), name)
+
+    await asyncio.gather(*map(fetch, names[:MOST_EGRESSES]))
+    return found
+
+
 async def look_up(kube: RestClient, source: Origin, destination: Address) -> Arrivals:
-    agent, *fetched = await asyncio.gather(
-        source_ips.fetch(kube, AGENT_INFOS.path(), source.node_name),
-        *(source_ips.fetch(kube, EGRESSES.path(), name) for name in source.egresses[:MOST_EGRESSES]),
-    )
-    egresses = {name: fetched[at] if at < len(fetched) else {} for at, name in enumerate(source.egresses)}
+    warnings.warn("look_up is deprecated: use Forwarding.source_addresses", DeprecationWarning, stacklevel=2)
+    agent = await source_ips.fetch(kube, AGENT_INFOS.path(), source.node_name)
+    egresses = await fetch_egresses(kube, source.egresses)
     return possible(source, source_ips.ways(agent, egresses, _ip(destination)))
 
 
@@ -69,7 +82,9 @@ def possible(source: Origin, ways: source_ips.PossibleSourceIPs) -> Arrivals:
         address = own._replace(number=int(ip or 0))
         return (source.node if address in source.node.addresses else End())._replace(addresses=(address,))
 
-    found = {f"{ip or 'the IP'} of Egress {name}": having(ip) for name, ip in ways.egresses.items()}
+    pairs = list(ways.egresses.items())
+    pairs[1:1] = [(pairs[0][0], ip) for ip in ways.alternatives]
+    found = {f"{ip or 'the IP'} of Egress {name}": having(ip) for name, ip in pairs}
     if ways.masqueraded:
         ips = [_ip(each) for each in source.node.addresses if each.version == own.version]
         ips = [ways.on_link] if ways.on_link else [ip for ip in ips if ip not in ways.gateways]

@@ -62,8 +62,10 @@ class Balancing:
         elsewhere = frontend.kind is Kind.NODE_PORT and entry_node != source.node
         if own is not None and not elsewhere and not self._is_proxied(own):
             return await self._from_own_node(path, own)
-        clients = await self._forwarding.source_addresses(path.destination)
         path = await self._forwarding.guard_tunnels(await self._forwarding.leave(path))
+        path, clients = await self._forwarding.translate(path)
+        if not clients:
+            return [path]
         if not self._admits(clients):
             return [path.step(frontend.text).check(OUT_OF_RANGE)]
         found: list[Path] = []
@@ -165,7 +167,7 @@ class Balancing:
         if path.destination.text == self._source.text:
             return path.check(HAIRPIN)
         path = self._with_service_policies(path, node, service, forwarding.untranslated)
-        return await forwarding.arrive(path, await forwarding.source_addresses(path.destination))
+        return await forwarding.arrive(*await forwarding.translate(path))
 
     async def _from_gateway(
         self, path: Path, node: NodeView, service: Place, clients: Arrivals, from_node: bool
@@ -212,7 +214,7 @@ class Balancing:
                 return path.check(FixedCheck(INGRESS, True, reason))
             clients = await forwarding.node_addresses(node, endpoint)
         elif local_client:
-            clients = await forwarding.source_addresses(endpoint)
+            clients = await forwarding.source_addresses(endpoint, egresses=False)  # ClusterIPs bypass them
             if endpoint.pod and (same_node or await forwarding.is_tunnelled(node, endpoint)):
                 path = await forwarding.leave(path)  # it passes Open vSwitch a second time
         return await forwarding.arrive(path, clients)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+
+from apiserver.resources import Object
 from computation.reachability.ends import Traffic
 from computation.reachability.rules import EGRESS, INGRESS
 from controller.features.reachability import arrival, source_ips
@@ -17,6 +20,17 @@ TUNNEL_PORT = FixedCheck(
     "Nodes drop what Pods send to the port of their tunnels: "
     "use another port, or see allowTunnelPacketsFromPods in antrea-agent.conf",
 )
+# Only the steps of a path name the Egress, because these reasons are never redacted.
+STRICT_DROP = FixedCheck(
+    EGRESS, False, "the Pod's Egress has no working address, and drops the traffic (strictEnforcement)"
+)
+STRANDED = FixedCheck(EGRESS, None, "the Pod's Egress has no working address, so the traffic may be lost")
+UNREAD_EGRESS = FixedCheck(
+    EGRESS,
+    None,
+    "it depends on an Egress that was not read: the request failed, "
+    f"or more than {arrival.MOST_EGRESSES} select the Pod",
+)
 
 
 class Forwarding:
@@ -26,6 +40,7 @@ class Forwarding:
         self.topology = topology
         self.source = source
         self.untranslated: Arrivals = {OWN_ADDRESS: source.side.end}
+        self._egresses: dict[str, Object] | None = None  # those of the source, once they are fetched
 
     async def direct(self, path: Path) -> Path:
         if self.source.text == path.destination.text:
@@ -34,7 +49,7 @@ class Forwarding:
         path = await self.guard_tunnels(await self.leave(path))
         if self.source.is_node and path.destination.pod and path.destination.node == self.source.node:
             return self.from_own_node(path)
-        return await self.arrive(path, await self.source_addresses(path.destination))
+        return await self.arrive(*await self.translate(path))
 
     def from_own_node(self, path: Path) -> Path:
         return path.check(FixedCheck(INGRESS, True, f"{self.source.text} always reaches its own Pods"))
@@ -68,6 +83,8 @@ class Forwarding:
         if cluster := path.destination.cluster:
             path = path.step(f"a gateway forwards the connection to cluster {cluster}")
             return path.check(FixedCheck(INGRESS, None, f"the policies of cluster {cluster} decide"))
+        if not sources:  # an Egress has dropped the packet
+            return path
         remark = ""
         if list(sources) != [OWN_ADDRESS]:
             remark = f"the {'Pod' if self.source.pod else 'connection'} arrives with {' or '.join(sources)}"
@@ -86,23 +103,48 @@ class Forwarding:
                 return FixedCheck(direction, True, "policies for Nodes never filter Antrea's own ports")
         return PolicyCheck(direction, subject, peers, traffic, remark)
 
-    async def source_addresses(self, destination: Place) -> Arrivals:
+    async def source_addresses(self, destination: Place, egresses: bool = True) -> Arrivals:
         """Return the source addresses that the destination may see after source NAT."""
-        source, topology = self.source, self.topology
-        if destination.side.end.name or not source.in_cluster or (source.pod and destination.pod):
-            return self.untranslated
-        node = await topology.node(source.node)
+        return (await self.translate(Path(destination, Traffic("TCP", None)), egresses))[1]
+
+    async def translate(self, path: Path, egresses: bool = True) -> tuple[Path, Arrivals]:
+        """Apply source NAT. Return the path, and the source addresses that its destination may see.
+
+        There are none if an Egress drops the packet. Without ``egresses``, the packet bypasses them.
+        """
+        source, topology, destination = self.source, self.topology, path.destination
+        end = destination.side.end
+        if not source.in_cluster or (source.pod and destination.pod) or (source.is_node and end.name):
+            return path, self.untranslated
         if source.is_node:
-            return await self.node_addresses(node, destination)
+            return path, await self.node_addresses(await topology.node(source.node), destination)
         if destination.node == source.node or await self._in_pod_network(destination):
-            return self.untranslated
+            return path, self.untranslated
         assert source.pod is not None
-        address = destination.side.end.addresses[0]
         origin = await topology.ask(arrival.origin(topology.graph, source.pod, source.side.end))
-        if destination.is_node or not origin.egresses:  # Egresses do not apply to traffic for Nodes
-            return arrival.possible(origin, source_ips.ways(node.agent, {}, to_ip(address)))
-        found = await arrival.look_up(topology.kube, origin, address)
-        return await topology.ask(arrival.with_owners(topology.graph, found))
+        names = origin.egresses if egresses and not (destination.is_node or destination.cluster) else []
+        if end.name:
+            note = "the Pod's Egresses are not evaluated for a domain name: ask about an address"
+            return path.step(note) if names else path, self.untranslated
+        node, ip = await topology.node(source.node), to_ip(end.addresses[0])
+        if not names:
+            return path, arrival.possible(origin, source_ips.ways(node.agent, {}, ip))
+        if ip.is_unspecified:
+            path = path.step("the address is not known, so Egresses with destinations are not evaluated")
+
+        def in_zone(name: str) -> bool:
+            return bool(node.zone) and topology.zone_of(name) == node.zone
+
+        if self._egresses is None:
+            self._egresses = await arrival.fetch_egresses(topology.kube, names)
+        ways = await asyncio.to_thread(source_ips.ways, node.agent, self._egresses, ip, in_zone)
+        if None in ways.egresses.values():
+            path = path.check(UNREAD_EGRESS)
+        elif name := ways.stranded:
+            path = path.step(
+                f"Egress {name} has no working IPv{ip.version} address: see `kubectl describe egress {name}`"
+            ).check(STRICT_DROP if ways.dropped else STRANDED)
+        return path, await topology.ask(arrival.with_owners(topology.graph, arrival.possible(origin, ways)))
 
     async def node_addresses(self, node: NodeView, destination: Place) -> Arrivals:
         """Return the source addresses that the Node's kernel may use for packets to the destination."""

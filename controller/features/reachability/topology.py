@@ -57,6 +57,10 @@ def in_ranges(ip: IPAddress, cidrs: Iterable[str]) -> bool:
     return False
 
 
+def _zone(node: Node) -> str:
+    return (node.metadata.labels or {}).get("topology.kubernetes.io/zone", "")
+
+
 class NodeView(NamedTuple):
     """A Node with its agent's datapath settings. ``reported`` is false if the defaults had to be assumed."""
 
@@ -72,7 +76,7 @@ class NodeView(NamedTuple):
 
     @property
     def zone(self) -> str:
-        return (self.node.metadata.labels or {}).get("topology.kubernetes.io/zone", "")
+        return _zone(self.node)
 
     def primary_ip(self, version: int) -> IPAddress | None:
         addresses = sorted(self.node.status.addresses or (), key=lambda each: each.type != "InternalIP")
@@ -153,6 +157,9 @@ class Topology:
             node = self.inventory.nodes.get(name) or Node()
             self._nodes[name] = NodeView(place, node, agent, settings or PacketPath(), settings is not None)
         return self._nodes[name]
+
+    def zone_of(self, name: str) -> str:
+        return _zone(self.inventory.nodes.get(name) or Node())
 
     async def fetch(self, resource: Resource, shape: type[T], namespace: str = "", **query: str) -> list[T]:
         """List objects from the Kubernetes API's cache. Raises PathUnknown."""

@@ -60,6 +60,11 @@ def _denial_cause(step: Observation, destination: End) -> str:
             f"because {service} has no endpoint for it: none is ready, or none on this Node if its traffic "
             "policy is Local"
         )
+    if step.component == Component.EGRESS:
+        return (
+            f"because Egress {step.egress} has no working address and sets strictEnforcement: "
+            f"see `kubectl describe egress {step.egress}`"
+        )
     if step.component_info == TUNNEL_GUARD:
         return (
             "because it looks like a packet of the tunnels between Nodes, which Pods may not send: "

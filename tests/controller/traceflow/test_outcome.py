@@ -60,6 +60,12 @@ def trace(*nodes: tuple[Observation, ...], reason: str = "", **spec: object) -> 
             "",
             "Leaves the pod network on Node node-2 with the address 172.31.0.9 of Egress out",
         ),
+        (
+            [(SENT, Observation(Component.EGRESS, action=Action.DROPPED, egress="out"))],
+            "",
+            "Dropped on Node node-1 because Egress out has no working address and sets strictEnforcement: "
+            "see `kubectl describe egress out`",
+        ),
         ([(SENT, NATIVE)], "", "Rejected on Node node-1 by the egress rule away of AntreaNetworkPolicy:x/p"),
         (
             [(SENT, TUNNEL), (RECEIVED, ISOLATED)],
