@@ -197,7 +197,7 @@ def _policies(
         switch.policies.failures,
         known=lambda: policies.disk.has_state or policies.synced.is_set(),
         enabled=of_nodes,
-        exceptions=exceptions(value, node.traffic_mode),
+        exceptions=exceptions(value, node.traffic_mode, node.egress),
     )
     policies = PolicyController(
         node=node.name,

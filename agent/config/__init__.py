@@ -30,7 +30,7 @@ from agent.config.proxy import AntreaProxy
 from agent.config.secondarynetwork import LINK_NAME, SecondaryNetwork
 from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
-from agent.net.model import IPNetwork, TrafficMode
+from agent.net.model import IPNetwork, TrafficMode, TunnelUse
 from agent.net.wellknown import TUNNEL_PORTS
 from runtime import config, log, periods, tls
 from runtime.config import Defaulted, Inert, Section, check
@@ -190,6 +190,17 @@ class Settings:
     @property
     def traffic_mode(self) -> TrafficMode:
         return TrafficMode.parse(self.config.traffic_encap_mode)
+
+    @property
+    def egress(self) -> bool:
+        """Whether the Egress gate is on, in a mode that supports it."""
+        bridging = self.config.enable_bridging_mode
+        return self.gates.enabled("Egress") and self.traffic_mode.supports_egress(bridging=bridging)
+
+    @property
+    def tunnel_use(self) -> TunnelUse:
+        multicluster = self.config.multicluster.is_enabled(self.gates)
+        return self.traffic_mode.tunnel_use(egress=self.egress, multicluster=multicluster)
 
     @property
     def encryption(self) -> str:

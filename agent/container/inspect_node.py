@@ -26,6 +26,7 @@ from agent.core.cni.runtimecheck import configurations
 from agent.core.nodes import requirements
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS
+from agent.host.ports import is_in_use
 from agent.host.transport import MissingPrerequisite, find_transport
 from runtime.errors import ConfigurationError
 from runtime.version import VERSION
@@ -90,7 +91,7 @@ def _inspect_ports(settings: config.Settings, installed: str, report: dict[str, 
         report["unchecked"].append("free ports, because the installed settings are invalid")
         return
     for (protocol, port), key in prerequisites.ports(settings, _links()).items():
-        if (protocol, port) not in own and prerequisites.is_in_use(protocol, port):
+        if (protocol, port) not in own and is_in_use(protocol, port):
             report["missing"].append(f"{protocol} port {port} is in use: free it, or change {key}")
 
 

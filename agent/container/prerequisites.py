@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import errno
 import os
 import re
-import socket
 import subprocess
 from collections.abc import Collection
 from pathlib import Path
 
 from agent.config import Settings
 from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
-from agent.net.wellknown import GOSSIP_PORT, TUNNEL_PORTS
+from agent.net.model import TunnelUse
+from agent.net.tunnels import Tunnels
+from agent.net.wellknown import GOSSIP_PORT
 
 # agent.core.nodes.abilities tries Geneve, VXLAN and WireGuard devices in the running kernel.
 _TUNNEL_MODULES = {"gre": "ip_gre", "stt": "vport_stt"}
-_SOCKET_TYPES = {"TCP": socket.SOCK_STREAM, "UDP": socket.SOCK_DGRAM}
 
 
 def modules(settings: Settings) -> dict[str, str]:
@@ -51,14 +50,14 @@ def ports(settings: Settings, links: Collection[str] = ()) -> dict[tuple[str, in
     """
     config = settings.config
     needed = {("TCP", config.api_port): "agent.apiPort"}
-    if any(map(settings.gates.enabled, ("Egress", "ServiceExternalIP"))) and settings.traffic_mode.tunnels:
+    if settings.egress or (settings.gates.enabled("ServiceExternalIP") and settings.traffic_mode.tunnels):
         needed |= {
-            (protocol, config.cluster_port or GOSSIP_PORT): "clusterPort" for protocol in _SOCKET_TYPES
+            (protocol, config.cluster_port or GOSSIP_PORT): "clusterPort" for protocol in ("TCP", "UDP")
         }
     if _has_kernel_tunnel(settings) and config.tunnel_type in ("geneve", "vxlan"):
-        port = config.tunnel_port or TUNNEL_PORTS[config.tunnel_type]
-        if f"{config.tunnel_type[:5]}_sys_{port}" not in links:
-            needed["UDP", port] = "tunnelPort"
+        tunnels = Tunnels(config.tunnel_type, config.tunnel_port)
+        if tunnels.kernel_device not in links:
+            needed["UDP", tunnels.port] = "tunnelPort"
     if settings.encryption == "wireguard" and WIREGUARD_LINK not in links:
         needed["UDP", config.wire_guard.port] = "wireGuard.port"
     if settings.encryption == "ipsec":
@@ -66,17 +65,6 @@ def ports(settings: Settings, links: Collection[str] = ()) -> dict[tuple[str, in
     return needed
 
 
-def is_in_use(protocol: str, port: int) -> bool:
-    for family in (socket.AF_INET, socket.AF_INET6):
-        try:
-            with socket.socket(family, _SOCKET_TYPES[protocol]) as probe:
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, protocol == "TCP")
-                probe.bind(("", port))
-        except OSError as error:
-            if error.errno == errno.EADDRINUSE:
-                return True
-    return False
-
-
 def _has_kernel_tunnel(settings: Settings) -> bool:
-    return settings.traffic_mode.tunnels and settings.config.ovs_datapath_type == "system"
+    """A tunnel that only Egress uses does not count, because the agent starts without it."""
+    return settings.tunnel_use is TunnelUse.PODS and settings.config.ovs_datapath_type == "system"

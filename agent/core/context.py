@@ -23,7 +23,7 @@ from agent.datapath.switch import BaseSwitch
 from agent.datapath.underlay import Underlay
 from agent.host.localaddresses import LocalAddresses
 from agent.host.netlink import Netlink
-from agent.net.model import NodeConfig
+from agent.net.model import NodeConfig, TunnelUse
 from client.rest import RestClient
 from runtime import metrics
 from runtime.tasks import Supervisor
@@ -67,6 +67,11 @@ class Agent:
 
     def every(self, kind: type[Kind]) -> Iterator[Kind]:
         return (feature for feature in self.features if isinstance(feature, kind))
+
+    @property
+    def needs_underlay(self) -> bool:
+        """Whether traffic between Pods depends on ``underlay``, so that the Node's health does too."""
+        return self.underlay is not None and self.node.tunnel_use is TunnelUse.PODS
 
     def find(self, kind: type[Kind]) -> Kind | None:
         """Return the enabled feature that implements ``kind``, an interface in ``agent.core.providers``.

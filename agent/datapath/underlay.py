@@ -18,6 +18,7 @@ import asyncio
 import contextlib
 import ipaddress
 from collections.abc import Collection, Iterable
+from typing import Any
 
 from pyroute2 import IPRoute
 
@@ -178,13 +179,8 @@ class Underlay:
         devices = {}
         for index in found.values():
             (link,) = ipr.get_links(index)
-            name = str(link.get("ifname"))
-            if len(link.get("address") or "") != _MAC_LENGTH:
-                raise LookupError(
-                    f"the device {name} has no MAC address, and Open vSwitch's userspace datapath needs "
-                    "Ethernet: name another one in transportInterface"
-                )
-            devices[name] = int(link.get("mtu"))
+            require_ethernet(link)
+            devices[str(link.get("ifname"))] = int(link.get("mtu"))
         return devices
 
     async def _make_device(self, mtu: int) -> None:
@@ -271,6 +267,15 @@ class Underlay:
             ip = self._given_up.pop()
             with contextlib.suppress(unixctl.Refusal):  # no such route
                 await unixctl.call(control, "ovs/route/del", f"{ip}/128")
+
+
+def require_ethernet(link: Any) -> None:
+    """Raise LookupError if a transport device, given as pyroute2's link message, cannot carry tunnels."""
+    if len(link.get("address") or "") != _MAC_LENGTH:
+        raise LookupError(
+            f"the device {link.get('ifname')} has no MAC address, and Open vSwitch's userspace datapath "
+            "needs Ethernet: name another one in transportInterface"
+        )
 
 
 def _tunnel_match(udp_port: int) -> str:

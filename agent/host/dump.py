@@ -81,6 +81,17 @@ def read_table(version: int, table: int, protocol: int = 0) -> set[TableRoute]:
     return found
 
 
+def read_route_mtus(version: int, table: int) -> set[int]:
+    """Return the MTUs of the routes of a table below 256, with 0 for a route without one. Raises OSError."""
+    request = framing.ROUTE.pack(FAMILY[version], 0, 0, 0, table, 0, 0, 0, 0)
+    found = set()
+    for head, attributes in read_messages(_GET_ROUTES, request, framing.ROUTE.size):
+        if framing.ROUTE.unpack(head)[4] == table:
+            metrics = framing.attributes(attributes.get(8, b""))  # RTA_METRICS
+            found.add(struct.unpack("=I", metrics.get(2, bytes(4)))[0])  # RTAX_MTU
+    return found
+
+
 def read_neighbors(version: int, device: int, state: int) -> dict[IPAddress, str]:
     """Return the MAC addresses of a device's neighbors in this state (NUD_*), by IP. Raises OSError."""
     found = {}

@@ -54,6 +54,14 @@ class PodInterface:
         return THIS_MACHINE if self.external else (self.namespace, self.pod)
 
 
+class TunnelUse(enum.Enum):
+    """What a Node has a tunnel port for."""
+
+    NONE = "none"  # it has no such port
+    EGRESS = "egress"  # only Egress traffic: the Node is healthy without the tunnel
+    PODS = "pods"  # traffic between Pods, of this cluster or of several, and any Egress traffic
+
+
 class TrafficMode(enum.Enum):
     """How pods' packets travel between nodes; the values are those of trafficEncapMode (Antrea v2.7)."""
 
@@ -72,8 +80,17 @@ class TrafficMode(enum.Enum):
 
     @property
     def tunnels(self) -> bool:
-        """Whether there is a tunnel port."""
+        """Whether traffic between Pods can use a tunnel. ``tunnel_use`` says if there is a tunnel port."""
         return self in (TrafficMode.ENCAP, TrafficMode.HYBRID)
+
+    def supports_egress(self, *, bridging: bool) -> bool:
+        return not (self.chained or bridging)
+
+    def tunnel_use(self, *, egress: bool, multicluster: bool) -> TunnelUse:
+        """Return what a Node with these features has a tunnel port for."""
+        if self.tunnels or multicluster:
+            return TunnelUse.PODS
+        return TunnelUse.EGRESS if egress else TunnelUse.NONE
 
     @property
     def chained(self) -> bool:
@@ -139,6 +156,12 @@ class NodeConfig:
     nft_fib: bool = True  # the kernel has nftables' fib expression
     node_ips: tuple[IPAddress, ...] = ()  # as in the Node object when the agent started
     transport_mtu: int = 0
+    egress_mtu: int = 0  # of a tunnel that only Egress uses, for which ``mtu`` leaves no room; otherwise 0
+    egress_problem: str = ""  # why this host cannot run Egress, although the settings enable it
+
+    @property
+    def tunnel_use(self) -> TunnelUse:
+        return self.traffic_mode.tunnel_use(egress=self.egress, multicluster=self.multicluster)
 
     @property
     def tunnels(self) -> Tunnels | None:

@@ -30,7 +30,7 @@ def path_to(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> Path:
 
 def tunnels_egress_replies(node: NodeConfig) -> bool:
     """Return whether Egress replies use the tunnel to peers whose other traffic is routed."""
-    return node.egress and node.traffic_mode is TrafficMode.HYBRID
+    return node.egress and node.traffic_mode is not TrafficMode.ENCAP
 
 
 def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress | None:

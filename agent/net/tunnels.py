@@ -18,6 +18,7 @@ class Tunnels:
         self.port = _DEFAULT_PORTS.get(kind, 0) and (port or _DEFAULT_PORTS[kind])
         self.protocol = "tcp" if kind == "stt" else "udp" if self.port else "gre"
         self.protocol_number = _PROTOCOLS[self.protocol]
+        self.kernel_device = f"{kind[:5]}_sys_{self.port}"  # holds the port on the kernel datapath
 
     @property
     def match(self) -> str:

@@ -122,6 +122,7 @@ def prepare(
     if not options.dry_run:
         leftovers.delete(kube, progress)
     _check_and_choose(kube, image, settings, hosts, current, options, progress, replacing)
+    preflight.warn_about_egresses(kube, settings, progress)
     objects = plan.build(
         image,
         settings,

@@ -18,6 +18,7 @@ from antctl.install.kube import AGENT, CONFIG, CORE, Kube, Object, Progress, abb
 from antctl.install.pods import NodeCommand, is_unreachable
 from antctl.install.settings import FILES, Settings
 from antctl.lookup import url_of
+from client.resources import EGRESSES
 
 # Plugins that are not listed here are found by their files on the Nodes.
 _CNI_DAEMON_SETS = {
@@ -189,6 +190,22 @@ def check_ipsec_key(kube: Kube, settings: Settings) -> None:
         raise CommandError(
             "IPsec needs a key. Create it with: kubectl -n kube-system create secret generic antrea-ipsec "
             '--from-literal=psk="$(openssl rand -hex 32)"'
+        )
+
+
+def warn_about_egresses(kube: Kube, settings: Settings, progress: Progress) -> None:
+    """Say that noEncap has a tunnel for Egress, and name the stored Egresses that have no effect so far."""
+    if not settings.egress_in_no_encap:
+        return
+    progress(
+        "With noEncap, Egress opens the tunnel port on every Node, and Pods send smaller packets. "
+        "To turn it off, use --set featureGates.Egress=false"
+    )
+    stored = kube.items(EGRESSES.path())
+    if idle := [name_of(each) for each in stored if not each.get("status", {}).get("egressNode")]:
+        progress(
+            "Warning: stored Egresses take effect with noEncap, and change the source address of their Pods: "
+            f"{abbreviate(idle)}. Delete those that you do not want."
         )
 
 

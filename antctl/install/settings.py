@@ -123,6 +123,12 @@ class Settings:
         return str(self.get("trafficEncapMode")).lower() == "networkpolicyonly"
 
     @property
+    def egress_in_no_encap(self) -> bool:
+        """Whether Egresses take effect with noEncap, where 0.2.0 and Antrea v2.7 ignore them."""
+        no_encap = str(self.get("trafficEncapMode")).lower() == "noencap"
+        return no_encap and bool(self.effective("featureGates.Egress")) and not self.get("enableBridgingMode")
+
+    @property
     def userspace(self) -> bool:
         return bool(self.get("ovsDatapathType") == "netdev")
 

@@ -65,11 +65,20 @@ def moves_safely(pool: Pool, chosen: Set[str], moved: Set[str]) -> bool:
 
 
 class EgressPools:
-    """``release`` waits until some Nodes have none of some addresses."""
+    """``release`` waits until some Nodes have none of some addresses.
+
+    ``upstream_assigns`` is false with noEncap, where upstream's agents ignore Egresses.
+    """
 
     def __init__(
-        self, kube: Kube, nodes: Nodes, release: Callable[[list[str], list[str]], None], progress: Progress
+        self,
+        kube: Kube,
+        nodes: Nodes,
+        release: Callable[[list[str], list[str]], None],
+        progress: Progress,
+        upstream_assigns: bool = True,
     ) -> None:
+        self._upstream_assigns = upstream_assigns
         self._kube, self._nodes, self._release, self._progress = kube, nodes, release, progress
 
     def in_use(self) -> list[Pool]:
@@ -114,7 +123,11 @@ class EgressPools:
         for pool, chosen in changes:
             self._limit(pool.name, chosen)
         # An Egress that had no Node before, for example for lack of capacity, need not get one.
-        waiting = {pool.name: chosen for pool, chosen in changes if pool.owners}
+        waiting = {
+            pool.name: chosen
+            for pool, chosen in changes
+            if pool.owners and (self._upstream_assigns or chosen <= moved)
+        }
 
         def pending() -> list[str]:
             pools = (pool for pool in self.in_use() if pool.name in waiting)

@@ -58,7 +58,13 @@ class Upstream(Method):
         super().__init__(run)
         self._saved = run.record.saved
         self._previous = _renamed(self._saved[AGENT])
-        self._pools = egress.EgressPools(self.kube, self.nodes, self._release_egress_ips, self.progress)
+        self._pools = egress.EgressPools(
+            self.kube,
+            self.nodes,
+            self._release_egress_ips,
+            self.progress,
+            upstream_assigns=not self.commands.settings().egress_in_no_encap,
+        )
         self._recreation = upstream_features.Recreation(self.kube, self.commands.settings())
 
     # The plan.

@@ -78,6 +78,10 @@ def describe(kube: Kube, settings: Settings, plan: Plan) -> None:
         )
     plan.disruptions += [text for key, text in _BY_SETTING.items() if settings.get(key)]
     plan.disruptions += [text for kind, text in _BY_OBJECT.items() if kube.items(kind.path(), limit="1")]
+    if settings.egress_in_no_encap and kube.items(resources.EGRESSES.path(), limit="1"):
+        plan.notes.append(
+            "With noEncap, the stored Egresses take effect in antrea-py; Antrea v2.7 ignores them."
+        )
     if settings.get("featureGates.PreferSameTrafficDistribution") is None:
         services = kube.items(resources.SERVICES.path())
         preferring = [

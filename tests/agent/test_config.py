@@ -10,7 +10,7 @@ import pytest
 
 from agent import config, registry
 from agent.features.proxy.options import Options
-from agent.net.model import TrafficMode
+from agent.net.model import TrafficMode, TunnelUse
 from runtime.errors import ConfigurationError
 from tests.agent.pipeline.nodes import NODE1
 
@@ -308,3 +308,21 @@ def test_host_network_acceleration_is_the_default_in_routed_modes(tmp_path: Path
     text, is_enabled = f"trafficEncapMode: {mode.value}\n", registry.HostNetworkAcceleration.is_enabled
     assert is_enabled(load(tmp_path, text)) == (mode.value in ("noEncap", "hybrid"))
     assert not is_enabled(load(tmp_path, text + "hostNetworkAcceleration: {enable: false}"))
+
+
+@pytest.mark.parametrize(
+    ("mode", "text", "use"),
+    [
+        ("hybrid", "featureGates: {Egress: false}", TunnelUse.PODS),
+        ("noEncap", "", TunnelUse.EGRESS),
+        ("noEncap", "featureGates: {Egress: false}", TunnelUse.NONE),
+        (
+            "noEncap",
+            "featureGates: {AntreaIPAM: true}\nnoSNAT: true\nenableBridgingMode: true",
+            TunnelUse.NONE,
+        ),
+        ("networkPolicyOnly", "", TunnelUse.NONE),
+    ],
+)
+def test_tunnel_port_follows_mode_and_features(tmp_path: Path, mode: str, text: str, use: TunnelUse) -> None:
+    assert load(tmp_path, f"trafficEncapMode: {mode}\n{text}").tunnel_use is use

@@ -285,7 +285,7 @@ otherGates:
 refusals:
   - {feature: direct_return, others: [noEncap, hybrid, networkPolicyOnly, bridging], by: validation, message: it needs trafficEncapMode encap}
   - {feature: direct_return, others: [ipv6], by: warning, message: direct server return supports only IPv4}
-  - {feature: egress, others: [noEncap, networkPolicyOnly, bridging], by: condition, message: an Egress has no effect with trafficEncapMode}
+  - {feature: egress, others: [networkPolicyOnly, bridging], by: condition, message: an Egress has no effect with}
   - {feature: multicast, others: [networkPolicyOnly], by: validation, message: the primary CNI plugin routes packets}
   - {feature: multicast, others: [ipv6], by: start, message: Multicast needs IPv4}
   - {feature: bridging, others: [encap, hybrid, networkPolicyOnly], by: validation, message: Bridging mode requires 'noEncap'}

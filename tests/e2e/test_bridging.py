@@ -213,7 +213,7 @@ async def test_an_egress_reports_that_it_has_no_effect(network: Network) -> None
     await network.create(*pool_and_egress("unused", "172.31.0.101"))
 
     async def is_reported() -> bool:
-        return b"no effect with trafficEncapMode noEncap" in await network.kube.get(EGRESSES.path("unused"))
+        return b"no effect with enableBridgingMode" in await network.kube.get(EGRESSES.path("unused"))
 
     await eventually(is_reported)
     await network.kube.delete(EGRESSES.path("unused"))

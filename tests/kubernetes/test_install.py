@@ -318,3 +318,15 @@ def test_the_manifest_matches_kustomize(overlay: str) -> None:
         if not template["annotations"]:
             del template["annotations"]
     assert objects == {path_of(each): each for each in expected.values()}
+
+
+def test_no_encap_installation_names_the_stored_egresses(
+    cluster: Cluster, kube: Kube, capsys: pytest.CaptureFixture[str]
+) -> None:
+    spec = {"appliedTo": {"podSelector": {}}, "egressIP": "192.0.2.1"}
+    egress = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "Egress", "metadata": {"name": "forgotten"}}
+    kube.create("/apis/crd.antrea.io/v1beta1/egresses", egress | {"spec": spec})
+    line = f"antctl -k {cluster.kubeconfig} install --image one:1 --dry-run --set trafficEncapMode=noEncap"
+    for flags, warns in (("", True), ("--set featureGates.Egress=false", False)):
+        assert run(f"{line} {flags}".split()) == 0
+        assert ("source address of their Pods: forgotten" in capsys.readouterr().err) == warns

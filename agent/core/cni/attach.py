@@ -33,6 +33,7 @@ from agent.core.cni.recovery import InterfaceRecovery
 from agent.core.cni.requests import Request
 from agent.core.cni.results import Attachment, add_result
 from agent.core.interfaces import InterfaceStore
+from agent.core.nodes.podmtu import set_route_mtu
 from agent.core.policies.readiness import Readiness
 from agent.datapath.ovs.bridge import OVSBridge, random_mac
 from agent.host import veth
@@ -170,6 +171,8 @@ class PodAttacher:
             ifname=request.ifname,
             subnet=subnet,
         )
+        if limit := self._parts.node.egress_mtu:
+            await self._parts.netlink.run(lambda ipr: set_route_mtu(interface, limit, ipr), request.netns)
         await self._plug(request, interface)
         self._announce(request, mac, addresses)
         return Attachment(name, host_mac, mac, addresses, gateways)

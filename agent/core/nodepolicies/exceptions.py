@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from agent.config import AgentConfig
 from agent.config.multicluster import WIREGUARD_PORT
-from agent.net.model import TrafficMode
+from agent.net.model import TrafficMode, TunnelUse
 from agent.net.tunnels import Tunnels
 from agent.net.wellknown import GOSSIP_PORT as CLUSTER_PORT
 
@@ -17,18 +17,18 @@ HEALTH_PORT = 10256  # AntreaProxy's health check port, the same as kube-proxy's
 IKE_PORTS = (500, 4500)
 
 
-def exceptions(config: AgentConfig, mode: TrafficMode) -> tuple[str, ...]:
+def exceptions(config: AgentConfig, mode: TrafficMode, egress: bool = False) -> tuple[str, ...]:
     """Return nftables matches for the exempt traffic, valid in both directions."""
     found = ["meta l4proto esp"] if config.encryption == "ipsec" else []
-    if _has_tunnel(config, mode) and config.tunnel_type == "gre":
+    if _has_tunnel(config, mode, egress) and config.tunnel_type == "gre":
         found.append("meta l4proto gre")
-    ports = exempt_ports(config, mode)
+    ports = exempt_ports(config, mode, egress)
     found += [f"{protocol} dport {{ {', '.join(map(str, sorted(ports[protocol])))} }}" for protocol in ports]
     return tuple(found)
 
 
-def exempt_ports(config: AgentConfig, mode: TrafficMode) -> dict[str, set[int]]:
-    """Return the destination ports that always pass, by protocol."""
+def exempt_ports(config: AgentConfig, mode: TrafficMode, egress: bool = False) -> dict[str, set[int]]:
+    """Return the destination ports that always pass, by protocol. ``egress``: the Node runs Egress."""
     cluster = config.cluster_port or CLUSTER_PORT
     ports = {"tcp": {CONTROLLER_PORT, config.api_port, cluster}, "udp": {cluster}}
     address, _, port = config.controller_address.rpartition(":")
@@ -45,10 +45,10 @@ def exempt_ports(config: AgentConfig, mode: TrafficMode) -> dict[str, set[int]]:
     if config.encryption == "ipsec":
         ports["udp"].update(IKE_PORTS)
     tunnels = Tunnels(config.tunnel_type, config.tunnel_port)
-    if _has_tunnel(config, mode) and tunnels.port:
+    if _has_tunnel(config, mode, egress) and tunnels.port:
         ports[tunnels.protocol].add(tunnels.port)
     return ports
 
 
-def _has_tunnel(config: AgentConfig, mode: TrafficMode) -> bool:
-    return mode.tunnels or config.multicluster.has_gateway
+def _has_tunnel(config: AgentConfig, mode: TrafficMode, egress: bool) -> bool:
+    return mode.tunnel_use(egress=egress, multicluster=config.multicluster.has_gateway) is not TunnelUse.NONE

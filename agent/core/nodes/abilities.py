@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from agent.config import Settings
+from agent.net.model import TunnelUse
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,21 +64,33 @@ POD_NETWORK = Need("the Pod network", (INET, _CONNTRACK, _MASQUERADE), essential
 EGRESS = Need("Egress", (_NAT, _INGRESS), "turn off the feature gate Egress", essential=True)
 
 
+def optional_egress_needs(settings: Settings) -> Iterator[Need]:
+    """Yield the needs of Egress with noEncap, where the agent runs without Egress if one is not met."""
+    if settings.egress and not settings.traffic_mode.tunnels:
+        yield EGRESS
+        yield from _tunnel_needs(settings)
+
+
+def _tunnel_needs(settings: Settings) -> Iterator[Need]:
+    config = settings.config
+    if config.ovs_datapath_type == "netdev":
+        alternative = "set trafficEncapMode to noEncap" if settings.traffic_mode.tunnels else ""
+        yield Need("a tunnel on the userspace datapath", (_NETDEV_FIB, _FWD), alternative)
+    elif config.tunnel_type in ("geneve", "vxlan"):  # loading GRE's module would create devices
+        yield Need("the tunnel between Nodes", (_link(config.tunnel_type),), "change tunnelType")
+
+
 def needs(settings: Settings) -> Iterator[Need]:
-    """Yield the needs of the enabled features."""
+    """Yield the needs of the enabled features, except ``optional_egress_needs``."""
     config, gates = settings.config, settings.gates
     if settings.external:
         yield Need("an external node", (_FWD, _EGRESS))
         return
     yield POD_NETWORK
-    if settings.traffic_mode.tunnels:
-        if gates.enabled("Egress"):
-            yield EGRESS
-        if config.ovs_datapath_type == "netdev":
-            alternative = "set trafficEncapMode to noEncap"
-            yield Need("a tunnel on the userspace datapath", (_NETDEV_FIB, _FWD), alternative)
-        elif config.tunnel_type in ("geneve", "vxlan"):  # loading GRE's module would create devices
-            yield Need("the tunnel between Nodes", (_link(config.tunnel_type),), "change tunnelType")
+    if settings.egress and settings.traffic_mode.tunnels:
+        yield EGRESS
+    if settings.tunnel_use is TunnelUse.PODS:
+        yield from _tunnel_needs(settings)
     if config.antrea_proxy.proxy_all and config.antrea_proxy.balances(gates):
         yield Need("proxyAll", (_NAT,), "turn off antreaProxy.proxyAll", essential=True)
     if config.node_port_local.ports(gates):

@@ -9,6 +9,7 @@ from agent.core.api.startup_status import StartupStatus
 from agent.core.nodes.knownnode import own_node
 from agent.core.nodes.objects import NodeFacts
 from agent.core.nodes.prepare import NodeSettings, prepare_node
+from agent.core.nodes.requirements import missing_for_egress
 from agent.datapath.ovs.bridge import OVSBridge
 from agent.datapath.ovs.database import DatabaseError
 from agent.host.netlink import Netlink
@@ -37,10 +38,11 @@ class NodeBootstrap:
     async def prepare(self, facts: NodeFacts, bridge: OVSBridge, netlink: Netlink) -> NodeConfig:
         """Set up the bridge, gateway and tunnel, retrying until OVS and the Node are ready."""
         wanted = node_settings(self._settings, bridge)
+        egress_problem = await missing_for_egress(self._settings)
         backoff = Backoff(initial=0.2, maximum=5.0)
         while True:
             try:
-                node = await prepare_node(wanted, facts, bridge, netlink)
+                node = await prepare_node(wanted, facts, bridge, netlink, egress_problem)
                 self._waiting.end()
                 return node
             except (DatabaseError, OSError, LookupError, TimeoutError) as error:

@@ -1,7 +1,7 @@
 """Apply a changed Pod MTU to the Pods that are already running.
 
 The MTU goes on a Pod's default routes, not on its interface, so that the Pod still receives the larger
-packets of Nodes that have not changed yet.
+packets of Nodes that have not changed yet. With noEncap, the same limit makes room for the Egress tunnel.
 """
 
 from __future__ import annotations
@@ -28,6 +28,11 @@ async def update_pod_mtu(bridge: OVSBridge, netlink: Netlink, gateway: str, mtu:
     with suppress(LinkNotFound):
         if await netlink.run(lambda ipr: ipr.get_links(link_index(ipr, gateway))[0].get("mtu")) == mtu:
             return
+    await limit_pods(bridge, netlink, mtu)
+
+
+async def limit_pods(bridge: OVSBridge, netlink: Netlink, mtu: int) -> None:
+    """Limit the packets that all Pods send to ``mtu``, or lift the limit where the interface implies it."""
     for port in bridge.ports():
         if (pod := pod_interface(port)) is None or not (netns := port.external_ids.get("net-ns")):
             continue
@@ -57,6 +62,8 @@ def set_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> None:
         return
     limit = {"metrics": {"mtu": mtu}} if mtu < link.get("mtu") else {}
     for route in _default_routes(pod, ipr):
+        if route.get(("metrics", "mtu")) == (mtu if limit else None):
+            continue
         kept = {key: route.get(key) for key in ("family", "oif", "gateway", "priority", "proto", "flags")}
         ipr.route("replace", **{key: value for key, value in kept.items() if value}, **limit)
 

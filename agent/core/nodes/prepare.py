@@ -1,4 +1,4 @@
-"""Create the bridge, the gateway and, if the traffic mode needs it, the tunnel port.
+"""Create the bridge, the gateway and, if the traffic mode or a feature needs it, the tunnel port.
 
 All steps are idempotent. Existing ports keep their ofports and MAC addresses.
 """
@@ -12,15 +12,17 @@ from pathlib import Path
 
 import msgspec
 
+from agent.core.nodes.egresstunnel import NoEgressTunnel, check_mtu, check_underlay
 from agent.core.nodes.objects import NodeFacts
-from agent.core.nodes.podmtu import update_pod_mtu
-from agent.datapath.ovs.bridge import OVSBridge
+from agent.core.nodes.podmtu import limit_pods, update_pod_mtu
+from agent.datapath.ovs.bridge import OVSBridge, PortError
 from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.host.gateway import configure_gateway, settings_of, with_prefix, write_settings
 from agent.host.netlink import Netlink
 from agent.host.transport import MissingPrerequisite, Transport, find_transport
-from agent.net.model import IPNetwork, NodeConfig, TrafficMode
+from agent.net.model import IPNetwork, NodeConfig, TrafficMode, TunnelUse
 from agent.net.mtu import MINIMUM_MTU, pod_mtu
+from agent.net.tunnels import Tunnels
 from runtime import log
 from runtime.errors import ConfigurationError
 
@@ -66,10 +68,11 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def prepare_node(
-    settings: NodeSettings, node: NodeFacts, bridge: OVSBridge, netlink: Netlink
+    settings: NodeSettings, node: NodeFacts, bridge: OVSBridge, netlink: Netlink, egress_problem: str = ""
 ) -> NodeConfig:
     """Create the bridge, gateway and tunnel port, and return the resulting NodeConfig.
 
+    With an ``egress_problem``, the Node runs without Egress.
     Raises MissingPrerequisite (no Node IP for a family, no transport device, too small an MTU),
     ConfigurationError (the Pod CIDR is too small), DatabaseError and OSError.
     """
@@ -87,18 +90,23 @@ async def prepare_node(
     )
     mtu = usable_pod_mtu(settings, node, transport)
     await bridge.ensure()
-    tunnel_ofport = 0
-    if settings.traffic_mode.tunnels or settings.multicluster:
-        tunnel = await bridge.ensure_tunnel(
-            settings.tunnel,
-            tunnel_type=settings.tunnel_type,
-            port=settings.tunnel_port,
-            csum=settings.tunnel_csum,
-        )
-        tunnel_ofport = tunnel.ofport
-    else:
-        await bridge.remove_tunnel()
-    if not chained:  # before the gateway, whose MTU shows whether this is done
+    egress = settings.egress and settings.traffic_mode.supports_egress(bridging=settings.bridging)
+    use = settings.traffic_mode.tunnel_use(egress=egress, multicluster=settings.multicluster)
+    tunnel_ofport = egress_mtu = 0
+    if use is TunnelUse.PODS:
+        tunnel_ofport = await _ensure_tunnel(settings, bridge)
+    elif use is TunnelUse.EGRESS and not egress_problem:
+        try:
+            tunnel_ofport, egress_mtu = await _egress_tunnel(settings, node, transport, bridge, netlink)
+        except NoEgressTunnel as error:
+            egress_problem = str(error)
+    if egress_problem:
+        egress = False
+        logger.warning("Egress has no effect on this Node. %s Then restart the agent.", egress_problem)
+    removed = not tunnel_ofport and await bridge.remove_tunnel()
+    if egress_mtu or (removed and not chained):  # the gateway's MTU does not show this change
+        await limit_pods(bridge, netlink, egress_mtu or mtu)
+    elif not chained:  # before the gateway, whose MTU shows whether this is done
         await update_pod_mtu(bridge, netlink, settings.host_gateway, mtu)
     gateway = await bridge.ensure_gateway(settings.host_gateway, mtu=mtu)
     gateway_ips = transport.ips if chained else tuple(cidr[1] for cidr in pod_cidrs)
@@ -115,7 +123,6 @@ async def prepare_node(
     for problem in (await asyncio.to_thread(write_settings, settings_wanted)).values():
         logger.warning("%s", problem)
     meters = bridge.userspace or has_meters(os.uname().release)
-    egress = settings.egress and settings.traffic_mode.tunnels
     return NodeConfig(
         name=node.name,
         transport_ips=transport.ips,
@@ -150,7 +157,38 @@ async def prepare_node(
         flow_export=settings.flow_export,
         node_ips=node.node_ips,
         transport_mtu=transport.mtu,
+        egress_mtu=egress_mtu,
+        egress_problem=egress_problem,
     )
+
+
+async def _ensure_tunnel(settings: NodeSettings, bridge: OVSBridge) -> int:
+    tunnel = await bridge.ensure_tunnel(
+        settings.tunnel,
+        tunnel_type=settings.tunnel_type,
+        port=settings.tunnel_port,
+        csum=settings.tunnel_csum,
+    )
+    return tunnel.ofport
+
+
+async def _egress_tunnel(
+    settings: NodeSettings, node: NodeFacts, transport: Transport, bridge: OVSBridge, netlink: Netlink
+) -> tuple[int, int]:
+    """Create a tunnel that only Egress uses, and return its ofport and MTU. Raises NoEgressTunnel."""
+    mtu = pod_mtu(
+        min(settings.default_mtu or transport.mtu, transport.mtu),
+        tunnel_type=settings.tunnel_type,
+        ipv6=any(ip.version == 6 for ip in node.node_ips),
+    )
+    check_mtu(mtu, max((cidr.version for cidr in node.pod_cidrs), default=4))
+    if bridge.userspace:
+        tunnels = Tunnels(settings.tunnel_type, settings.tunnel_port)
+        await netlink.run(lambda ipr: check_underlay(ipr, transport, tunnels))
+    try:
+        return await _ensure_tunnel(settings, bridge), mtu
+    except PortError as error:
+        raise NoEgressTunnel(f"{error} Change tunnelType or tunnelPort.") from error
 
 
 def usable_pod_mtu(settings: NodeSettings, node: NodeFacts, transport: Transport) -> int:

@@ -13,7 +13,16 @@ import socket
 from collections.abc import Collection
 
 from agent.config import Settings
-from agent.core.nodes.abilities import EGRESS, FIB, INET, POD_NETWORK, Ability, Need, needs
+from agent.core.nodes.abilities import (
+    EGRESS,
+    FIB,
+    INET,
+    POD_NETWORK,
+    Ability,
+    Need,
+    needs,
+    optional_egress_needs,
+)
 from agent.host import netlink_framing as framing
 from agent.host import nft
 from agent.host.nft import NftCrashed, NftError, NftMissing, Table
@@ -46,6 +55,15 @@ async def check_kernel(settings: Settings) -> None:
         await _require([need for need in needs(settings) if not need.essential])
     except ConfigurationError as error:
         logger.error("%s", error)
+
+
+async def missing_for_egress(settings: Settings) -> str:
+    """Return what the kernel lacks for Egress with noEncap, or an empty string."""
+    try:
+        await _require(list(optional_egress_needs(settings)))
+    except ConfigurationError as error:
+        return str(error)
+    return ""
 
 
 async def check_packet_filter(*, egress: bool) -> None:

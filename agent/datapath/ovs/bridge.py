@@ -33,6 +33,10 @@ logger = log.get(__name__)
 PROTOCOLS = ["OpenFlow10", "OpenFlow15"]
 
 
+class PortError(DatabaseError):
+    """vswitchd has tried to open a port, and failed."""
+
+
 class OVSBridge:
     """The agent's bridge. Reads come from the database's local copy; writes are transactions."""
 
@@ -206,10 +210,11 @@ class OVSBridge:
         await self.database.transact(commands.ensure_port(self.name, name, columns, {TYPE: TUNNEL}))
         return await self.wait_ofport(name, timeout)
 
-    async def remove_tunnel(self) -> None:
-        """Delete the tunnel port, of any name, that an earlier traffic mode left."""
+    async def remove_tunnel(self) -> bool:
+        """Delete the tunnel port, of any name, that earlier settings left. Return whether there was one."""
         if existing := self._of_type(TUNNEL):
             await self.delete_port(existing.name)
+        return existing is not None
 
     def pin_ofports(self) -> Command:
         """Return a command that must come first in a transaction that adds ports without ofport_request.
@@ -251,9 +256,7 @@ class OVSBridge:
         port = await self.database.wait_for(f"an OpenFlow port number for {name}", numbered, timeout)
         assert isinstance(port, Port)
         if port.ofport <= 0:
-            raise DatabaseError(
-                f"Open vSwitch cannot open the port {name}: {port.error or 'no reason given'}."
-            )
+            raise PortError(f"Open vSwitch cannot open the port {name}: {port.error or 'no reason given'}.")
         return port
 
     def _of_type(self, antrea_type: str) -> Port | None:

@@ -94,6 +94,7 @@ class ExternalIPs:
         datapath: Datapath | None,
         handover: Handover | None = None,
         local_addresses: LocalAddresses | None = None,
+        host_problem: str = "",
     ) -> None:
         """Create the controllers and their watches. ``datapath`` is None if Egress is disabled."""
         self._settings = settings
@@ -139,8 +140,10 @@ class ExternalIPs:
                 refusals=self._refusals,
                 handover=handover,
             )
-        elif settings.gates.enabled("Egress") and not settings.traffic_mode.tunnels:
-            self._unsupported = UnsupportedMode(settings, self._egresses, pools, self._reporter)
+        elif settings.gates.enabled("Egress") and (host_problem or not settings.egress):
+            self._unsupported = UnsupportedMode(
+                settings, self._egresses, pools, self._reporter, kube, host_problem
+            )
         self.services: ServiceController | None = None
         if settings.gates.enabled("ServiceExternalIP"):
             self._exclusion = ExclusionReporter(kube, node)

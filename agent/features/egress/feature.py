@@ -40,8 +40,8 @@ class Egress(Feature, EgressProvider):
         super().__init__(agent)
         settings, node, netlink = agent.settings, agent.node, agent.host
         value = settings.config
-        if settings.gates.enabled("Egress") and not node.egress:
-            logger.info("Egress needs a tunnel between nodes: with this trafficEncapMode it has no effect")
+        if settings.gates.enabled("Egress") and not settings.egress:
+            logger.info("Egress has no effect with networkPolicyOnly or in bridging mode")
         gossip = Memberlist(
             node.name,
             node.transport_ips[0],
@@ -75,6 +75,7 @@ class Egress(Feature, EgressProvider):
             datapath=datapath,
             handover=handover,
             local_addresses=agent.local_addresses,
+            host_problem=node.egress_problem,
         )
         if self.ips.egress is not None:
             concern.on_change = self.ips.egress.resync_host

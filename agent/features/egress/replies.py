@@ -1,9 +1,11 @@
-"""In hybrid mode, return Egress replies through the tunnel on which the connection arrived.
+"""With noEncap and hybrid, return Egress replies through the tunnel on which the connection arrived.
 
-The main routing table would send them directly to a Node in the same subnet. That Node's host has never seen
+The main routing table would send them to the Pod's Node without a tunnel. That Node's host has never seen
 the connection, so kube-proxy, a firewall or strict reverse path filtering would drop them.
 
     reply ─▶ mark ─▶ routing table 141 ─▶ a virtual next hop on antrea-gw0 ─▶ OVS: tunnel to the Pod's Node
+
+With noEncap, the gateway's MTU leaves no room for the tunnel's header, so the route has the tunnel's MTU.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from ipaddress import ip_address, ip_network
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from agent.host.dump import TableRoute, read_neighbors, read_table
+from agent.host.dump import TableRoute, read_neighbors, read_route_mtus, read_table
 from agent.host.gateway import FAMILY
 from agent.host.mac_mark import MASK
 from agent.host.route_batch import ONLINK
@@ -29,7 +31,9 @@ MARK = 0x20000000  # of packets and of connections
 _RULE = {"table": ROUTING_TABLE, "priority": 32000, "fwmark": MARK, "fwmask": MARK}
 _NEXT_HOP = {4: ip_address("169.254.0.251"), 6: ip_address("fe80::a:251")}
 _DEFAULT = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
+_TCP_IP_HEADERS = {4: 40, 6: 60}  # bytes
 _PERMANENT = 0x80  # NUD_PERMANENT
+_LOCK_MTU = 1 << 2  # RTAX_MTU; older kernels apply only a locked MTU to forwarded packets
 
 
 def chains(node: NodeConfig) -> str:
@@ -50,6 +54,13 @@ def chains(node: NodeConfig) -> str:
         f"{'ip' if cidr.version == 4 else 'ip6'} saddr != {cidr} ct mark set ct mark or {MARK:#x} {mark}\n"
         for cidr in node.pod_cidrs
     )
+    # For Pods whose routes the agent cannot limit, such as those with a network stack of their own.
+    clamps = "".join(
+        f"    {marked} meta nfproto ipv{version} tcp flags & syn != 0 "
+        f"tcp option maxseg size set {node.egress_mtu - headers}\n"
+        for version, headers in _TCP_IP_HEADERS.items()
+        if node.egress_mtu
+    )
     return f"""\
   chain mark_requests {{
     type filter hook prerouting priority mangle; policy accept;
@@ -62,7 +73,7 @@ def chains(node: NodeConfig) -> str:
   chain unmark_replies {{
     type filter hook forward priority mangle; policy accept;
     {marked} {unmark}
-  }}
+{clamps}  }}
 """
 
 
@@ -79,8 +90,10 @@ def reconcile_routes(ipr: IPRoute, node: NodeConfig, has_egress_ips: bool) -> No
                 read_neighbors(version, gateway, _PERMANENT).get(hop) != EGRESS_REPLY_MAC
             ):  # upstream's differs
                 ipr.neigh("replace", ifindex=gateway, lladdr=EGRESS_REPLY_MAC, state=_PERMANENT, **neighbor)
-            if TableRoute(_DEFAULT[version], hop, gateway) not in present:
-                ipr.route("replace", oif=gateway, flags=ONLINK if version == 4 else 0, **route)
+            has_mtu = node.egress_mtu in read_route_mtus(version, ROUTING_TABLE)
+            if TableRoute(_DEFAULT[version], hop, gateway) not in present or not has_mtu:
+                limit = {"metrics": {"mtu": node.egress_mtu, "lock": _LOCK_MTU}} if node.egress_mtu else {}
+                ipr.route("replace", oif=gateway, flags=ONLINK if version == 4 else 0, **route, **limit)
             _change_rule(ipr, "add", family)
         elif stale := next((each for each in present if each.via == hop), None):
             _change_rule(ipr, "del", family)

@@ -1,25 +1,45 @@
-"""Report in the status of each Egress that the traffic mode keeps it from working."""
+"""Report in the status of each Egress that the traffic mode, or this host, keeps it from working."""
 
 from __future__ import annotations
 
+import msgspec
+
 from agent.config import Settings
+from agent.core.nodes.objects import REFUSED_ANNOTATION
 from agent.features.egress.inputs import Egress
 from agent.features.egress.pools import ALL_NODES, Pools
 from agent.features.egress.status import Report, Reporter
+from client.errors import ApiError, ConnectionFailed
+from client.resources import NODES
+from client.rest import RestClient
 from client.table import Table
 from runtime.workqueue import ReconcileLoop
+
+_REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited to 256 KiB
 
 
 class UnsupportedMode:
     """Runs instead of the Egress controller. One agent reports for each Egress."""
 
-    def __init__(self, settings: Settings, egresses: Table[Egress], pools: Pools, reporter: Reporter) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        egresses: Table[Egress],
+        pools: Pools,
+        reporter: Reporter,
+        kube: RestClient,
+        host_problem: str,
+    ) -> None:
+        """``host_problem`` says why this Node cannot run Egress in a mode that supports it."""
         self._egresses, self._pools, self._reporter = egresses, pools, reporter
-        mode = f"trafficEncapMode {settings.traffic_mode.value}"
-        if settings.config.enable_bridging_mode:
-            mode += ", which enableBridgingMode requires"
-        self._problem = f"an Egress has no effect with {mode}; use encap or hybrid, or delete the Egress"
-        self._loop = ReconcileLoop("egress", self._reconcile)
+        self._kube, self._host_problem = kube, host_problem
+        if host_problem:
+            self._problem = f"{pools.node}: {host_problem} Then restart its agent."
+        else:
+            bridging = settings.config.enable_bridging_mode
+            mode = "enableBridgingMode" if bridging else f"trafficEncapMode {settings.traffic_mode.value}"
+            self._problem = f"an Egress has no effect with {mode}; change that setting, or delete the Egress"
+        self._loop = ReconcileLoop("egress", self._reconcile, expected=(ApiError, ConnectionFailed))
         for source in (egresses, pools):
             source.on_change(self._loop.trigger)
 
@@ -28,7 +48,8 @@ class UnsupportedMode:
         await self._loop.run()
 
     async def _reconcile(self) -> None:
-        ring = (await self._pools.rings())[ALL_NODES]
+        rings = await self._pools.rings()
+        ring = rings[ALL_NODES]
         reports = {}
         for name, egress in self._egresses.objects.items():
             # During a change of the mode, the Node in the status may still serve the Egress.
@@ -36,3 +57,16 @@ class UnsupportedMode:
             if self._pools.node == (holder if holder in ring.members else ring.owner(egress.text)):
                 reports[name] = Report(problem=self._problem, instead_of=holder)
         self._reporter.report(reports)
+        if self._host_problem and self._egresses.synced:
+            await self._refuse_ips({name for name, each in rings.items() if self._pools.node in each.members})
+
+    async def _refuse_ips(self, pools: set[str]) -> None:
+        """Make the other agents skip this Node for the IPs of these pools (see ``unassignable_ips``)."""
+        node, egresses = self._pools.node, self._egresses.objects.values()
+        ips = sorted({str(one.ip) for one in egresses if one.text and one.pool and one.pool in pools})
+        reasons = {ip: self._host_problem[: max(1, _REASONS_SIZE // len(ips))] for ip in ips}
+        if reasons != self._pools.refused.of(node):
+            annotations = {REFUSED_ANNOTATION: msgspec.json.encode(reasons).decode() if reasons else None}
+            await self._kube.patch(
+                NODES.path(node, subresource="status"), {"metadata": {"annotations": annotations}}
+            )

@@ -30,7 +30,7 @@ class FirewallController:
         self._agent = agent
         self._report = report
         settings, node = agent.settings, agent.node
-        indirect = settings.encryption == "wireguard" or agent.underlay is not None
+        indirect = settings.encryption == "wireguard" or agent.needs_underlay
         self._firewall = Firewall(
             Path("/", settings.config.host_proc_path_prefix),
             asymmetric_ipv6=indirect and node.ipv6 and any(ip.version == 6 for ip in node.transport_ips),

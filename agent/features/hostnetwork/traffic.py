@@ -10,7 +10,7 @@ from agent.core.nodes.objects import NodeFacts
 from agent.host.firewall.allowed import Allowed, Port, covering_cidrs
 from agent.host.firewall.verdicts import Packet
 from agent.host.hostrules import UNDERLAY
-from agent.net.model import IPAddress, NodeConfig
+from agent.net.model import IPAddress, NodeConfig, TunnelUse
 from agent.net.wellknown import GOSSIP_PORT
 
 
@@ -19,7 +19,8 @@ def allowed_traffic(settings: Settings, node: NodeConfig, peers: Sequence[NodeFa
     config, tunnels = settings.config, node.tunnels
     gossip = config.cluster_port or GOSSIP_PORT
     nodes_only = {("tcp", gossip), ("udp", gossip)}
-    ports = {(name, port) for name, some in exempt_ports(config, node.traffic_mode).items() for port in some}
+    exempt = exempt_ports(config, node.traffic_mode, node.egress)
+    ports = {(name, port) for name, some in exempt.items() for port in some}
     if tunnels:
         nodes_only.add((tunnels.protocol, tunnels.port))  # its packets can carry any source address
     if config.encryption == "ipsec":
@@ -41,7 +42,7 @@ def sample_packets(node: NodeConfig, peer: NodeFacts | None, pods: Iterable[IPAd
     # With chaining, the gateway's addresses are not in the Pods' subnet.
     for ip in {ip.version: ip for ip in pods}.values() if node.traffic_mode.chained else node.gateway_ips:
         yield Packet("forward", ip, node.gateway_name)
-    if peer is None or (tunnels := node.tunnels) is None:
+    if peer is None or (tunnels := node.tunnels) is None or node.tunnel_use is TunnelUse.EGRESS:
         return
     hook, device, sources = "input", "", peer.transport_ips
     if node.userspace_datapath:  # it takes incoming packets before the firewall sees them

@@ -10,7 +10,7 @@ from apis.antrea.packetpath import PacketPath
 
 def packet_path(settings: Settings, node: NodeConfig) -> PacketPath:
     proxy = settings.config.antrea_proxy
-    exempt = exempt_ports(settings.config, node.traffic_mode)
+    exempt = exempt_ports(settings.config, node.traffic_mode, node.egress)
     guarded = None if node.tunnel_packets_from_pods else node.tunnels
     return PacketPath(
         traffic_mode=node.traffic_mode.value,

@@ -29,7 +29,8 @@ class Peers(Feature):
         if (underlay := agent.underlay) is not None:
             restoration = agent.switch.programmer.restoration
             restoration.on(Moment.BEFORE_FLOWS, "the tunnels' way out", underlay.restore)
-            agent.api.api.health.add("tunnel", lambda: underlay.problem, live=False)
+            if agent.needs_underlay:
+                agent.api.api.health.add("tunnel", lambda: underlay.problem, live=False)
 
     async def restore(self) -> None:
         if self.agent.underlay is not None:

@@ -134,7 +134,8 @@ class Pods(Feature):
     def _problem(self) -> str | None:
         if not self.agent.switch.programmer.has_flows:
             return "ovs-vswitchd does not answer; see the log of antrea-ovs"
-        return self._node_problem() or (self.agent.underlay.problem if self.agent.underlay else None)
+        underlay = self.agent.underlay if self.agent.needs_underlay else None
+        return self._node_problem() or (underlay.problem if underlay else None)
 
     async def after_prune(self) -> None:
         """Delete stale Pod interfaces. Their flows are gone now, so their port numbers can be reused."""

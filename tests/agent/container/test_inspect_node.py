@@ -42,6 +42,8 @@ def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
         ("{tunnelType: vxlan, tunnelPort: 8472}", {"veth"}, {8472, 10351}),
         ("ovsDatapathType: netdev", {"veth", "tun"}, {10351}),
         ("trafficEncryptionMode: wireGuard", {"veth"}, {6081, 10351, 51820}),
+        ("trafficEncapMode: noEncap", {"veth"}, {10351}),
+        ("{trafficEncapMode: noEncap, tunnelType: gre}", {"veth"}, {10351}),
         ("trafficEncapMode: networkPolicyOnly", set(), set()),
     ],
 )

@@ -22,7 +22,8 @@ GENEVE = Port("udp", 6081, True)
 @pytest.mark.parametrize(
     ("text", "tunnel", "ports"),
     [
-        ("trafficEncapMode: noEncap", "", set()),
+        ("trafficEncapMode: noEncap", "geneve", {GENEVE}),
+        ("{trafficEncapMode: noEncap, featureGates: {Egress: false}}", "", set()),
         ("tunnelType: gre", "gre", {Port("gre", 0, True)}),
         ("trafficEncryptionMode: wireGuard", "geneve", {GENEVE, Port("udp", 51820)}),
     ],
@@ -30,7 +31,7 @@ GENEVE = Port("udp", 6081, True)
 def test_ports_follow_the_configuration(tmp_path: Path, text: str, tunnel: str, ports: set[Port]) -> None:
     (tmp_path / "conf").write_text(text)
     settings = config.load(str(tmp_path / "conf"))
-    node = replace(CONFIG, traffic_mode=settings.traffic_mode, tunnel_type=tunnel)
+    node = replace(CONFIG, traffic_mode=settings.traffic_mode, tunnel_type=tunnel, egress=settings.egress)
     assert set(allowed_traffic(settings, node, []).ports) == ALWAYS | ports
 
 

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from agent.config import load
-from agent.core.nodes.requirements import check_kernel, has_fib, missing
+from agent.core.nodes.requirements import check_kernel, has_fib, missing, missing_for_egress
 from agent.features.egress.model import LocalIP
 from agent.features.egress.snat import SourceNAT
 from agent.host.hostrules import HOST_LOCAL_MARK, TABLE, chains
@@ -64,6 +64,12 @@ async def test_features_that_need_them_are_named(tmp_path, text, expected):
     (path := tmp_path / "agent.conf").write_text(f"tunnelType: gre\n{text}")
     for message, part in zip(await missing(load(str(path))), expected, strict=True):
         assert part in message
+
+
+async def test_no_encap_agent_starts_and_names_what_egress_lacks(tmp_path):
+    (path := tmp_path / "agent.conf").write_text("{ovsDatapathType: netdev, trafficEncapMode: noEncap}")
+    await check_kernel(load(str(path)))
+    assert "CONFIG_NFT_FWD_NETDEV" in await missing_for_egress(load(str(path)))
 
 
 @pytest.mark.parametrize("userspace", [False, True])

@@ -26,6 +26,8 @@
   {{- $signing := dig "IPsecCertAuth" $gates.AllAlpha $gates }}
   {{- $certificates := eq (dig "ipsec" "authenticationMode" "psk" $agent | lower) "cert" }}
   {{- $_ := set . "sharedKey" (and (eq $encryption "ipsec") (not $certificates)) }}
+  {{- $egress := dig "Egress" (dig "AllBeta" true $agentGates) $agentGates }}
+  {{- $_ := set . "egressInNoEncap" (and $egress (eq $mode "noencap") (not $agent.enableBridgingMode)) }}
 
   {{- /* Overlays and components follow the files, not the values: an edited file gets its containers too. */}}
   {{- $_ := set . "parts" (dict
