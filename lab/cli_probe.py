@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import json
 import os
 import sys
@@ -187,7 +188,8 @@ def probe(
             reached = result.allowed
             seen = ""
             if result.answer and chosen.expect is None:
-                seen = f"{'as' if target == WORLD else 'by'} {result.answer}"
+                # Pods answer with their name, and the outside host with the client's address.
+                seen = f"{'as' if _as_address(result.answer) else 'by'} {result.answer}"
                 if len(places := [pod.cluster for pod in everywhere if pod.key == result.answer]) == 1:
                     seen += f" in {places[0]}"
             detail = f" ({result.detail or seen})" if result.detail or seen else ""
@@ -196,6 +198,13 @@ def probe(
                 f"{chosen}: {result.outcome.value}{detail} after {result.seconds * 1000:.1f} ms", fg=style
             )
     sys.exit(0 if reached else 1)
+
+
+def _as_address(text: str) -> str | None:
+    try:
+        return str(ipaddress.ip_address(text))
+    except ValueError:
+        return None
 
 
 def _probe(
@@ -209,12 +218,7 @@ def _probe(
     version: int,
     namespace: str,
 ) -> Probe:
-    import ipaddress
-
-    try:
-        address: str | None = str(ipaddress.ip_address(target))
-    except ValueError:
-        address = None
+    address = _as_address(target)
     destination = None if address else find(targets, target, namespace)
     port = (
         destination.port(port_text, protocol)

@@ -87,6 +87,11 @@ def test_egress(reader: LabReader) -> None:
     reader.follow("egress.md", {"egress -w": "kubectl get egress | grep -v $NODE  # prints: node-"})
 
 
+def test_egress_addresses(reader: LabReader) -> None:
+    reader.follow("egress-addresses.md")
+    reader.run("kubectl label nodes --all topology.kubernetes.io/zone-")
+
+
 def test_flow_export(reader: LabReader) -> None:
     reader.run("kubectl create namespace monitoring; kubectl run web --image=web")
     reader.follow("flow-export.md")

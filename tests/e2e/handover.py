@@ -62,16 +62,16 @@ class MovingEgress(ExitStack):
         """Create the objects, and wait until all Pods leave through ``node``."""
         labels, nodes = {"app": self.name}, self.lab.directory.nodes()
         keys = [f"default/{self.name}-{each}" for each in nodes]
-        pool = {"ipRanges": [{"start": ip, "end": ip} for ip in self.addresses], **_selecting(node)}
+        pool = {"ipRanges": [{"start": ip, "end": ip} for ip in self.addresses], **selecting(node)}
         spec |= {"appliedTo": {"podSelector": {"matchLabels": labels}}, "externalIPPool": self.name}
         documents = [
-            _document("ExternalIPPool", self.name, pool | ({"subnetInfo": subnet} if subnet else {})),
+            document("ExternalIPPool", self.name, pool | ({"subnetInfo": subnet} if subnet else {})),
             *(pods.pod(key, labels, node=each) for key, each in zip(keys, nodes, strict=True)),
         ]
         self.apply(documents)
         self.pods = self.call(lambda client: self.lab.wait_pods_ready(client, keys, TIMEOUT))
         for name, ip in zip(self.egresses, self.addresses, strict=True):
-            self.apply([_document("Egress", name, spec | {"egressIP": ip})])
+            self.apply([document("Egress", name, spec | {"egressIP": ip})])
         self.wait_at(node)
         wait_until(
             lambda: all(_leaves_as(pod, ip) for pod in self.pods for ip in self.addresses), timeout=120
@@ -83,19 +83,17 @@ class MovingEgress(ExitStack):
             self.callback(self.call, lambda client, each=document: apply.Applier(client).delete(each))
 
     def select(self, *nodes: str) -> None:
-        self.call(
-            lambda client: client.patch(EXTERNAL_IP_POOLS.path(self.name), {"spec": _selecting(*nodes)})
-        )
+        self.call(lambda client: client.patch(EXTERNAL_IP_POOLS.path(self.name), {"spec": selecting(*nodes)}))
 
     def move_to(self, node: str) -> None:
         self.select(node)
         self.wait_at(node)
 
-    def _get(self, path: str) -> Any:
+    def get(self, path: str) -> Any:
         return json.loads(self.call(lambda client: client.get(path)))
 
     def owners(self) -> set[str]:
-        return {self._get(EGRESSES.path(name)).get("status", {}).get("egressNode") for name in self.egresses}
+        return {self.get(EGRESSES.path(name)).get("status", {}).get("egressNode") for name in self.egresses}
 
     def wait_at(self, node: str) -> None:
         """Wait until only this node has the addresses, and it has finished the handover."""
@@ -117,7 +115,7 @@ class MovingEgress(ExitStack):
     def warnings(self) -> list[str]:
         return [
             event["note"]
-            for event in self._get(GROUP_EVENTS.path())["items"]
+            for event in self.get(GROUP_EVENTS.path())["items"]
             if event["reason"] == "HandoverIncomplete" and event["regarding"]["name"] in self.egresses
         ]
 
@@ -126,11 +124,12 @@ class MovingEgress(ExitStack):
         pairs = []
         for address, kind in itertools.product(self.addresses, kinds or (TCP, UDP)):
             port = fresh_port()
-            pairs += [self._connect(pod, address, kind, port) for pod in self.pods]
+            pairs += [self.connect_from(pod, _server(address)[1], kind, port) for pod in self.pods]
+            assert {server.getpeername()[0] for _, server in pairs[-len(self.pods) :]} == {address}
         return pairs
 
-    def _connect(self, pod: LabPod, address: str, kind: int, port: int) -> Pair:
-        family, server_ip = _server(address)
+    def connect_from(self, pod: LabPod, server_ip: str, kind: int, port: int) -> Pair:
+        family, _ = _server(server_ip)
         with inside(pod.netns):
             client = self.enter_context(socket.socket(family, kind))
         with outside(self.lab):
@@ -148,7 +147,6 @@ class MovingEgress(ExitStack):
             client.connect((server_ip, port))
             wait_until(lambda: client.send(b"hello") and is_readable(server), timeout=120)
             server.connect(server.recvfrom(8)[1])
-        assert server.getpeername()[0] == address
         deliver(server, client)
         return client, server
 
@@ -184,11 +182,11 @@ class MovingEgress(ExitStack):
             assert client.recv(1) == b""
 
 
-def _document(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
+def document(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {"apiVersion": "crd.antrea.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def _selecting(*nodes: str) -> dict[str, Any]:
+def selecting(*nodes: str) -> dict[str, Any]:
     requirement = {"key": "kubernetes.io/hostname", "operator": "In", "values": list(nodes)}
     return {"nodeSelector": {"matchExpressions": [requirement]}}
 

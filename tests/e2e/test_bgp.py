@@ -26,6 +26,7 @@ from lab.inventory import LabPod
 from lab.nodes.netns import path_of
 from lab.supervisor import bgp
 from tests.docs.reader import LabReader
+from tests.e2e.egress_lists import ListedEgress, assert_connections_keep_their_address
 from tests.e2e.handover import MovingEgress
 from tests.e2e.test_egress import pool_and_egress
 from tests.support.lab import agent_get, running_lab
@@ -370,3 +371,7 @@ def test_connections_survive_a_planned_move_of_advertised_egress_ips(site: Site)
             egress.move_to("node-2")
             wait_until(site.routes, equals={"198.18.0.50": {TWO}}, timeout=90)
             wait_until(lambda: site.routes(6), equals={"fd00:198:18::50": {"fd00:31::2"}}, timeout=90)
+    a, b = ([f"198.18.0.{host}", f"fd00:198:18::{host}"] for host in (51, 52))
+    with ListedEgress(site.lab, "listed", a, b) as listed:
+        assert_connections_keep_their_address(listed)
+        wait_until(site.routes, equals={"198.18.0.52": {ONE}}, timeout=90)

@@ -29,6 +29,7 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
+from tests.e2e.egress_lists import SCENARIOS, ListedEgress, assert_connections_keep_their_address, exchange
 from tests.e2e.handover import TCP, MovingEgress, deliver
 from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 from tests.support.lab import running_lab
@@ -129,7 +130,7 @@ async def owner(client: RestClient, name: str = "web") -> str:
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with running_lab("egress", nodes=len(NODES)) as running:
+    with running_lab("egress", nodes=len(NODES), family="dual") as running:
         yield running
 
 
@@ -190,6 +191,41 @@ def test_connections_survive_a_new_selector_a_drain_and_a_return(lab: Lab) -> No
             with egress.connections_survive():
                 egress.call(lambda client: bring_back(lab, client, home))
                 egress.wait_at(home)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_lists_of_addresses_in_both_families(lab: Lab, scenario) -> None:
+    number = SCENARIOS.index(scenario)
+    a, b = ([f"172.31.0.{pool}{number}", f"fd00:31::{pool}{number}"] for pool in (16, 17))
+    with ListedEgress(lab, f"lists-{number}", a, b) as egress:
+        scenario(egress)
+
+
+@pytest.mark.timeout(600)
+def test_a_list_of_addresses_in_a_separate_subnet(lab: Lab) -> None:
+    subnet = {"gateway": "10.22.0.1", "prefixLength": 24}
+    with ListedEgress(lab, "lists-subnet", ["10.22.0.11"], ["10.22.0.12"], subnet) as egress:
+        assert_connections_keep_their_address(egress)
+
+
+@pytest.mark.timeout(600)
+def test_connections_survive_the_conversion_to_a_list_and_a_restart(lab: Lab) -> None:
+    with ListedEgress(lab, "converted", ["172.31.0.168"], ["172.31.0.178"]) as egress:
+        egress.prepare()
+        egress.add("converted", externalIPPool="converted-a")
+        egress.wait_until_seen_as("a", "a")
+        pairs = egress.connections()
+        egress.patch("converted", egressIP=None, externalIPPool=None, **egress.lists("ab"))
+        egress.wait_until_seen_as("ab", "ab")
+        pairs += egress.connections()
+        exchange(pairs)
+        lab.stop_process("node-1/antrea-agent", 0.0)
+        egress.patch("converted", **egress.lists("ba"))
+        egress.give_each_node_a_zone()
+        lab.start_process("node-1/antrea-agent")
+        egress.wait_until_seen_as("a", "b")
+        exchange(pair for pair in pairs if pair[0].type == TCP)  # UDP entries could expire during the restart
 
 
 @pytest.mark.timeout(600)

@@ -18,6 +18,7 @@ from client.errors import ApiError
 from client.rest import RestClient
 from lab import apply, pods
 from lab.handle import Lab
+from tests.e2e import egress_lists
 from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver
 from tests.e2e.test_egress import API, NODES, Outside, bring_back, drain, is_at, owner, pool_and_egress
 from tests.support import release
@@ -119,6 +120,28 @@ async def test_agents_that_are_all_restarted_move_nothing_and_leak_nothing(lab: 
         for pod in running:
             assert outside.seen(pod) == [address if pod.name.startswith("lone") else ADDRESS], pod.name
         assert outside.lost < 0.05
+
+
+def test_a_lost_zone_disturbs_only_the_connections_of_its_address(lab: Lab) -> None:
+    with egress_lists.ListedEgress(lab, "zones", ["172.31.0.160"], ["172.31.0.170"]) as egress:
+        egress.prepare()
+        del egress.pods[1]
+        egress.place("a", "node-3")
+        egress.add("zones", **egress.lists("ba"), strictEnforcement=True)
+        egress.wait_until_seen_as("ab")
+        pairs = [pair for pair in egress.connections() if pair[1].getpeername()[0] in egress.ips["a"]]
+        with Outside(egress.pods) as outside:
+            asyncio.run(cable(lab, "node-2", "down"))
+            try:
+                egress.wait_for_status(a="node-3", b=None)
+                egress.wait_until_seen_as("a")
+                pairs += egress.connections()
+                egress_lists.exchange(pairs)
+            finally:
+                asyncio.run(cable(lab, "node-2", "up"))
+            egress.wait_until_seen_as("ab")
+        egress_lists.exchange(pair for pair in pairs if pair[0].type == TCP)
+        assert set(outside.seen(egress.pods[0])) <= set(egress.addresses)
 
 
 @pytest.mark.parametrize(("fault", "address"), [("frozen", "172.31.0.153"), ("killed", "172.31.0.155")])

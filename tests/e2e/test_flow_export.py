@@ -25,6 +25,7 @@ from lab.apply import Applier
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.deploy import monitoring
+from tests.e2e.egress_lists import sources, sources_by_port
 from tests.e2e.flowlab import PATIENCE, Collector, by_tshark, collecting, outside
 from tests.e2e.layer7lab import HTTP, answered, policy, status, suricata_of
 from tests.e2e.policysets import Manifest
@@ -395,6 +396,15 @@ def test_egress_is_named_to_the_collector_of_the_configuration(lab: Lab, world: 
         with applied(lab, manifest("Egress", "web", spec)):
             wait_until(named, timeout=120)
         assert not late.records("node-1", filtered)
+
+
+def test_a_record_has_the_egress_ip_that_the_server_saw(lab: Lab, world: World, collector: Collector) -> None:
+    a, nodes = world.pods["a"], {"172.31.0.1": "node-1", "172.31.0.2": "node-2"}
+    spec = {"appliedTo": {"podSelector": {"matchLabels": {"pod": "a"}}}, "egressIPs": list(nodes)}
+    with applied(lab, manifest("Egress", "both", spec)):
+        wait_until(lambda: sources(a, [OUTSIDE[4]]), equals=set(nodes), timeout=120)
+        for port, seen in sources_by_port(a, [OUTSIDE[4]], timeout=60).items():
+            collector.expect("node-1", port, egress_name="both", egress_ip=seen, egress_node_name=nodes[seen])
 
 
 def test_tshark_reads_every_record(world: World, collector: Collector) -> None:

@@ -23,6 +23,7 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
+from tests.e2e.egress_lists import sources, sources_by_port
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import Arena
 from tests.support.lab import command
@@ -562,3 +563,19 @@ Succeeded: Leaves the pod network on Node {home} with the address {address} of E
     }
     left = (await arena.client.request("GET", TRACEFLOWS.path())).json()["items"]
     assert not [item for item in left if "-to-" in item["metadata"]["name"]], "antctl cleans up"
+
+
+async def test_a_trace_shows_the_address_of_its_source_port(arena: Arena) -> None:
+    nodes = {"172.31.0.1": "node-1", "172.31.0.2": "node-2"}
+    spec = {"appliedTo": {"podSelector": {"matchLabels": {"pod": "b"}}}, "egressIPs": list(nodes)}
+    egress = {"apiVersion": API, "kind": "Egress", "metadata": {"name": "both"}, "spec": spec}
+    await apply.apply_all(arena.client, [egress])
+    pod, tracing = next(pod for pod in arena.pods if pod.name == "b"), Tracing(arena)
+    await eventually(lambda: asyncio.to_thread(sources, pod, [OUTSIDE[4]]), equals=set(nodes))
+    for port, seen in (await asyncio.to_thread(sources_by_port, pod, [OUTSIDE[4]], timeout=60)).items():
+        packet = {"transportHeader": {"udp": {"srcPort": port, "dstPort": 81}}}
+        status = await tracing.end(await tracing.begin(pod.key, OUTSIDE[4], packet=packet))
+        steps = [step for result in status["results"] for step in result["observations"]]
+        assert {step["egressIP"] for step in steps if step["component"] == "Egress"} == {seen}
+        assert status["results"][-1]["node"] == nodes[seen]
+    await arena.client.delete(EGRESSES.path("both"))

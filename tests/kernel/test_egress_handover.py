@@ -6,9 +6,12 @@ import pytest
 
 from lab.handle import Lab
 from tests.e2e.handover import MovingEgress
+from tests.e2e.test_egress import test_lists_of_addresses_in_both_families
 from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
+
+__all__ = ["test_lists_of_addresses_in_both_families"]
 
 
 def test_connections_survive_a_move_in_both_families(lab: Lab) -> None:

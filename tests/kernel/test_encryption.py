@@ -29,6 +29,7 @@ from lab.inventory import LabPod
 from runtime import yamlwriting
 from tests.deploy import monitoring
 from tests.docs.reader import LabReader
+from tests.e2e.egress_lists import ListedEgress, exchange
 from tests.e2e.flowlab import collecting
 from tests.e2e.test_egress import pool_and_egress
 from tests.kernel import accelerated, containers, encrypted
@@ -78,7 +79,7 @@ def encrypts_multicast(cluster: Cluster) -> None:
 
 
 def leaves_by_egress(cluster: Cluster) -> None:
-    """One node has the address, and pods of both leave with it."""
+    """Pods of both Nodes leave with one address, and then with two."""
 
     def seen_as(pod: LabPod) -> bytes:
         with connect(pod, OUTSIDE[4], socket.SOCK_DGRAM) as asking:
@@ -95,6 +96,16 @@ def leaves_by_egress(cluster: Cluster) -> None:
     finally:
         cluster.api(lambda client: client.delete(EGRESSES.path("secret")))
         cluster.api(lambda client: client.delete(EXTERNAL_IP_POOLS.path("secret")))
+    with ListedEgress(cluster.lab, "listed", ["172.31.0.141"], ["172.31.0.142"]) as egress:
+        egress.prepare()
+        egress.add(
+            "listed", **egress.lists("ab"), destinations=[{"cidr": "172.31.0.0/24"}], strictEnforcement=True
+        )
+        egress.wait_until_seen_as("ab", "ab")
+        pairs = egress.connections()
+        egress.place("b", "node-1")
+        egress.wait_for_status(a="node-1", b="node-1")
+        exchange(pairs)
 
 
 def keys(cluster: Cluster, node: str = "node-1") -> set[str]:

@@ -332,7 +332,7 @@ class EgressController:
             await datapath.carry(self._owners(decision.tunnelled, places))
         datapath.flows.apply(ips, decision.pods)
         numbers = {number: key for key, number in self._numbers.items()}
-        self._usages[:-1] = [Usage(self.node, decision, self._addresses(), places, numbers)]
+        self._usages[:-1] = [Usage(self.node, decision, self._addresses(), places, numbers, excepted)]
         if datapath.tunnel_ends is not None and decision.tunnelled - done.tunnelled:
             await datapath.tunnel_ends.found()
         await datapath.programmer.commit()

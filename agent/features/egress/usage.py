@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from ipaddress import ip_network
 
 from agent.core.providers import UsedEgress
 from agent.features.egress.decision import Decision
 from agent.features.egress.inputs import Egress
 from agent.features.egress.placement import Placement
 from agent.features.egress.pod_routes import Way
-from agent.net.model import IPAddress
+from agent.net.model import IPAddress, IPNetwork
 from apis.egress_routes import lookup
 
 
@@ -24,11 +25,13 @@ class Usage:
     egresses: Mapping[str, Egress] = field(default_factory=dict)
     places: Mapping[str, Placement] = field(default_factory=dict)
     numbers: Mapping[int, str] = field(default_factory=dict)
+    excepted: frozenset[IPNetwork] = frozenset()
 
     def of_pod(self, way: Way, destination: IPAddress | None) -> UsedEgress | None:
         """Return the Egress of a local Pod's connection that has not been given an address number."""
         table = self.decision.tables.get(way, {})
-        if not (name := lookup(table, destination) if destination else self.decision.chosen.get(way)):
+        name = lookup(table, destination) if destination else self.decision.chosen.get(way)
+        if not name or (destination and self._is_excepted(destination)):
             return None
         return self._describe(self._defaults.get((name, way[1]), "")) or UsedEgress(name, "", "")
 
@@ -38,6 +41,14 @@ class Usage:
 
     def of_number(self, number: int) -> UsedEgress | None:
         return self._describe(self.numbers.get(number, ""))
+
+    def _is_excepted(self, ip: IPAddress) -> bool:
+        lengths = (length for version, length in self._excepted_lengths if version == ip.version)
+        return any(ip_network((ip.packed, length), strict=False) in self.excepted for length in lengths)
+
+    @cached_property
+    def _excepted_lengths(self) -> set[tuple[int, int]]:
+        return {(cidr.version, cidr.prefixlen) for cidr in self.excepted}
 
     @cached_property
     def _defaults(self) -> dict[tuple[str, int], str]:

@@ -154,7 +154,9 @@ class Describer:
                 flow.egress_network_policy_rule_action,
                 flow.egress_network_policy_uid,
             ) = egress
-        leaves = target is AddressKind.OUTSIDE and (egress is None or egress.action == RuleAction.ALLOW)
+        leaves = target in (AddressKind.OUTSIDE, AddressKind.NODE) and (
+            egress is None or egress.action == RuleAction.ALLOW
+        )
         if leaves and (
             used := self._egress_by_number(EGRESS_NUMBER_MARK.extract(mark)) or self._egress(source, endpoint)
         ):

@@ -65,7 +65,6 @@ class Exporter:
         self._node_port_local = agent.find(NodePortProvider)
         egress = agent.find(EgressProvider)
         self._egresses = egress.egresses if egress is not None else None
-        self._no_egress = tuple(agent.settings.config.egress.exceptions) if self._egresses else ()
 
         domains = DomainNames(retention=self._section.poll + SLOW_POLL)
         self._dns_copies = self._copy_dns(domains) if self._section.domain_names else None
@@ -237,6 +236,4 @@ class Exporter:
 
     def _egress(self, source: bytes, destination: bytes) -> UsedEgress | None:
         pod, outside = ipaddress.ip_address(source), ipaddress.ip_address(destination)
-        if self._egresses is None or any(outside in network for network in self._no_egress):
-            return None
-        return self._egresses.used_by(pod, 0, outside)
+        return self._egresses.used_by(pod, 0, outside) if self._egresses else None

@@ -19,7 +19,7 @@ from agent.core.services.clusterips import ClusterIPs
 from agent.core.services.objects import Service, read_service
 from agent.features.egress.controller import EgressController
 from agent.features.egress.exceptions import ExceptCIDRs
-from agent.features.egress.inputs import Egress, Pool, read_egress, read_pool
+from agent.features.egress.inputs import Egress, Pool, by_address, read_egress, read_pool
 from agent.features.egress.model import LocalIP, PodEgress, Subnet
 from agent.features.egress.parts import Datapath
 from agent.features.egress.pools import Pools
@@ -343,12 +343,15 @@ class World:
             if (news := self.refusals[name].news()) is not None:
                 await self.node(name, number, annotations={key: said for key, said in news.items() if said})
         for name in sorted(self.gossip.alive):
-            for egress, report in self.boards[name].reports.items():
+            for key, report in self.boards[name].reports.items():
+                egress = key.partition("/")[0]
                 document = self.objects.get(egress)
                 if document is None or report.is_in(self.egresses.objects[egress].status):
                     continue
+                if report.instead_of not in (None, by_address(self.egresses.objects.values())[key].holder):
+                    continue
                 patch = report.patch(self.egresses.objects[egress])
-                document["status"] = msgspec.to_builtins(patch["status"])
+                document["status"] |= msgspec.to_builtins(patch["status"])
                 await self.egresses.events([WatchFrame("MODIFIED", raw(document))])
 
     def status(self, name: str) -> str:

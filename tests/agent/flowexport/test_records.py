@@ -168,9 +168,9 @@ async def test_kube_proxys_masquerading_to_a_local_pod_is_the_proxy_snat() -> No
 
 
 @pytest.mark.parametrize(
-    ("destination", "named"), [("192.0.2.9", True), ("192.0.2.2", False), ("10.9.0.7", False)]
+    ("destination", "named"), [("192.0.2.9", True), ("192.0.2.2", True), ("10.9.0.7", False)]
 )
-async def test_the_egress_is_named_only_for_external_hosts(destination: str, named: bool) -> None:
+async def test_the_egress_is_named_for_external_hosts_and_nodes(destination: str, named: bool) -> None:
     parts, egress = await cluster(), ("web", "192.0.2.100", "far", "uid")
     describer = Describer("node-1", parts.pods, parts.places, egress=lambda *_: UsedEgress(*egress))
     flow = describer.describe(between(POD, destination), None, None)

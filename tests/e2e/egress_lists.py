@@ -1,0 +1,209 @@
+"""Scenarios for Egresses with several addresses, destinations and strict enforcement, for any kind of lab."""
+
+from __future__ import annotations
+
+import itertools
+import socket
+from contextlib import suppress
+from ipaddress import ip_address
+
+from apis.labels import ZONE_LABEL
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
+from lab import pods
+from lab.addressing import OUTSIDE
+from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, selecting
+from tests.support.patience import stretched
+from tests.support.podnet import inside
+from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
+
+LOST = "lost"
+PORTS = 4  # so many consecutive source ports cover both shares of two addresses
+
+
+class ListedEgress(MovingEgress):
+    """An Egress with the pools "a" on node-1 and "b" on node-2. Each has one address per family."""
+
+    def __init__(self, lab, name, a, b, subnet=None):
+        super().__init__(lab, name, [*a, *b])
+        self.egresses, self.ips, self.subnet = [name], {"a": a, "b": b}, subnet
+        self.servers = [OUTSIDE[ip_address(ip).version] for ip in a]
+        self.applied_to = {"appliedTo": {"podSelector": {"matchLabels": {"app": name}}}}
+
+    def prepare(self):
+        """Create the pools, and a Pod on node-1 and node-2."""
+        keys = {node: f"default/{self.name}-{node}" for node in ("node-1", "node-2")}
+        for (pool, ips), node in zip(self.ips.items(), keys, strict=True):
+            spec = {"ipRanges": [{"start": ip, "end": ip} for ip in ips], **selecting(node)}
+            spec |= {"subnetInfo": self.subnet} if self.subnet else {}
+            self.apply([document("ExternalIPPool", f"{self.name}-{pool}", spec)])
+        self.apply([pods.pod(key, {"app": self.name}, node=node) for node, key in keys.items()])
+        running = self.call(lambda client: self.lab.wait_pods_ready(client, list(keys.values()), TIMEOUT))
+        self.pods = sorted(running, key=lambda pod: pod.node)
+
+    def lists(self, pools):
+        pairs = [(ip, f"{self.name}-{pool}") for pool in pools for ip in self.ips[pool]]
+        return {"egressIPs": [ip for ip, _ in pairs], "externalIPPools": [pool for _, pool in pairs]}
+
+    def add(self, name, **spec):
+        self.apply([document("Egress", name, self.applied_to | spec)])
+
+    def patch(self, name, **spec):
+        self.call(lambda client: client.patch(EGRESSES.path(name), {"spec": spec}))
+
+    def place(self, pool, node):
+        path = EXTERNAL_IP_POOLS.path(f"{self.name}-{pool}")
+        self.call(lambda client: client.patch(path, {"spec": selecting(node)}))
+
+    def give_each_node_a_zone(self):
+        def label(node, zone):
+            self.call(
+                lambda client: client.patch(NODES.path(node), {"metadata": {"labels": {ZONE_LABEL: zone}}})
+            )
+
+        for pod in self.pods:
+            label(pod.node, pod.node)
+            self.callback(label, pod.node, None)
+
+    def wait_for_status(self, **nodes):
+        def assignments():
+            entries = self.get(EGRESSES.path(self.name)).get("status", {}).get("assignments", ())
+            return {each["egressIP"]: each.get("egressNode") for each in entries}
+
+        expected = {ip: node for pool, node in nodes.items() for ip in self.ips[pool]}
+        wait_until(assignments, equals=expected, timeout=TIMEOUT)
+
+    def wait_until_seen_as(self, *pools):
+        """Wait until each Pod's new connections use exactly the addresses of its pools, or are all lost."""
+        for pod, own in zip(self.pods, pools, strict=False):
+            expected = {ip for pool in own for ip in self.ips[pool]} or {LOST}
+            wait_until(lambda pod=pod: sources(pod, self.servers), equals=expected, timeout=TIMEOUT)
+
+    def connections(self):
+        ends = itertools.product(self.pods, self.servers, (TCP, UDP), range(PORTS))
+        return [self.connect_from(pod, server, kind, fresh_port()) for pod, server, kind, _ in ends]
+
+
+def sources(pod, servers, **options):
+    return set(sources_by_port(pod, servers, **options).values())
+
+
+def sources_by_port(pod, servers, kind=UDP, message=b"?\n", timeout=0.2):
+    """Return the source addresses that the outside host sees for several new connections."""
+    seen = {}
+    for server, _ in itertools.product(servers, range(PORTS)):
+        seen[port := fresh_port()] = LOST
+        with inside(pod.netns):
+            sock = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, kind)
+        with sock, suppress(OSError):
+            sock.settimeout(stretched(timeout))
+            sock.bind(("", port))
+            sock.connect((server, 80))
+            sock.send(message)
+            seen[port] = sock.recv(100).decode().strip()
+    return seen
+
+
+def exchange(pairs):
+    for client, server in pairs:
+        deliver(client, server)
+        deliver(server, client)
+
+
+def assert_connections_keep_their_address(egress):
+    """They outlive a new address, a new order, a preference for another zone, and a planned move."""
+    name = egress.name
+    egress.prepare()
+    egress.add(name, **egress.lists("a"))
+    egress.wait_until_seen_as("a", "a")
+    pairs = egress.connections()
+
+    egress.patch(name, **egress.lists("ba"))
+    egress.wait_for_status(a="node-1", b="node-2")
+    egress.wait_until_seen_as("ab", "ab")
+    pairs += egress.connections()
+    assert {end.getpeername()[0] for _, end in pairs if end.type == TCP} == set(egress.addresses)
+    exchange(pairs)
+
+    egress.give_each_node_a_zone()
+    egress.wait_until_seen_as("a", "b")
+    exchange(pairs)
+
+    egress.place("b", "node-1")
+    egress.wait_for_status(a="node-1", b="node-1")
+    egress.wait_until_seen_as("ab", "ab")
+    exchange(pairs)
+
+    egress.place("a", "none")
+    egress.wait_for_status(a=None, b="node-1")
+    egress.wait_until_seen_as("b", "b")
+    exchange(pair for pair in pairs if pair[1].getpeername()[0] in egress.ips["b"])
+    assert egress.warnings() == []
+
+
+def assert_the_destination_decides(egress):
+    """The older Egress has pool "a" and no destinations. The partner's has pool "b"."""
+    partner = f"{egress.name}-partner"
+    hosts = [f"{ip}/{ip_address(ip).max_prefixlen}" for ip in egress.servers]
+    networks = [{"cidr": "fd00:31::/64" if ":" in ip else "172.31.0.0/24"} for ip in egress.servers]
+    egress.prepare()
+    egress.add(egress.name, **egress.lists("a"))
+    egress.add(partner, **egress.lists("b"), destinations=networks)
+    egress.wait_until_seen_as("b", "b")
+
+    egress.patch(
+        partner, destinations=[each | {"except": [host]} for each, host in zip(networks, hosts, strict=True)]
+    )
+    egress.wait_until_seen_as("a", "a")
+
+    egress.patch(partner, destinations=networks, strictEnforcement=True)
+    egress.wait_until_seen_as("b", "b")
+    egress.place("b", "none")
+    egress.wait_until_seen_as("", "")
+    assert sources(egress.pods[0], egress.servers) == {LOST}
+
+    egress.patch(partner, strictEnforcement=False)
+    egress.wait_until_seen_as("a", "a")
+
+
+def assert_services_and_policies_keep_the_address(egress):
+    """DNAT and an Allow rule each commit the connection before the Egress has chosen its address."""
+    name = egress.name
+    egress.prepare()
+    egress.add(name, **egress.lists("ab"))
+    meta = {"name": name, "namespace": "default", "labels": {"kubernetes.io/service-name": name}}
+    ports = [{"name": "udp", "port": 80, "protocol": "UDP"}, {"name": "tcp", "port": 80, "protocol": "TCP"}]
+    endpoints = {"addressType": "IPv4", "endpoints": [{"addresses": [OUTSIDE[4]]}], "ports": ports}
+    policy = egress.applied_to["appliedTo"] | {"policyTypes": ["Egress"], "egress": [{}]}
+    egress.apply([
+        {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": meta, "spec": policy},
+        {"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": {"ports": ports}},
+        {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": meta, **endpoints},
+    ])  # fmt: skip
+    service = egress.get(f"/api/v1/namespaces/default/services/{name}")["spec"]["clusterIP"]
+    pod, both = egress.pods[0], {egress.ips[pool][0] for pool in "ab"}
+    for kind in (TCP, UDP):
+        wait_until(lambda kind=kind: sources(pod, [service], kind=kind), equals=both, timeout=TIMEOUT)
+    wait_until(lambda: sources(pod, [OUTSIDE[4]], message=b"?\n" + bytes(4000)) <= both, timeout=TIMEOUT)
+
+    def ask(sock):
+        sock.settimeout(TIMEOUT)
+        sock.sendto(b"?\n", (service, 80))
+        return sock.recv(100).decode().strip()
+
+    with inside(pod.netns):
+        sockets = [egress.enter_context(socket.socket(type=UDP)) for _ in range(PORTS)]
+    for sock in sockets:
+        sock.bind(("", fresh_port()))
+    before = list(map(ask, sockets))
+    assert set(before) == both
+    egress.give_each_node_a_zone()
+    egress.wait_until_seen_as("a")
+    assert list(map(ask, sockets)) == before
+
+
+SCENARIOS = (
+    assert_connections_keep_their_address,
+    assert_the_destination_decides,
+    assert_services_and_policies_keep_the_address,
+)
