@@ -7,6 +7,7 @@ import ipaddress
 import random
 from collections import defaultdict
 from contextlib import AsyncExitStack, suppress
+from itertools import zip_longest
 from typing import Any
 
 import msgspec
@@ -30,14 +31,25 @@ OFFERS = {
 WISHES = [None, None, "1.0.0.2", "1.0.1.1", "2001:db8::2", "9.9.9.9"]
 
 
+def addresses(spec: Any) -> list[tuple[str, str]]:
+    if "externalIPPool" in spec:
+        return [(spec.get("egressIP", ""), spec["externalIPPool"])]
+    return list(zip_longest(spec.get("egressIPs", ()), spec["externalIPPools"], fillvalue=""))
+
+
 async def step(cluster: Cluster, chance: random.Random) -> None:
     """Something that a user does, or an agent."""
     name, pool = chance.choice("abcdefgh"), chance.choice("ppq")
     wish = chance.choice(WISHES)
-    egress = {"egressIP": wish, "externalIPPool": pool}
-    match chance.choice(
-        ["egress", "egress", "service", "wish", "share", "delete", "pool", "no pool", "agent"]
-    ):
+    egress = {"egressIP": wish, "externalIPPool": pool, "egressIPs": None, "externalIPPools": None}
+    actions = ["egress", "egress", "service", "wish", "share", "delete", "pool", "no pool", "agent"]
+    match chance.choice([*actions, "lists", "lists", "lists"]):
+        case "lists":  # adds, removes, reorders and clears entries
+            entries = addresses((await cluster.plane.json(EGRESSES.path(name)))["spec"])
+            entries += [(wish if wish and wish not in dict(entries) else "", pool), ("", "q")]
+            ips, pools = zip(*chance.sample(entries, chance.randint(1, len(entries))), strict=True)
+            lists = {"egressIPs": chance.choice([ips, ips, ips[:1], None]), "externalIPPools": pools}
+            await cluster.kube.patch(EGRESSES.path(name), {"spec": dict.fromkeys(egress) | lists})
         case "egress":
             await cluster.egress(name, pool, wish or "")
         case "service":
@@ -76,19 +88,26 @@ def faults(egresses: list[Any], services: list[Any], pools: list[Any]) -> list[s
     present = {each["metadata"]["name"]: each for each in pools}
     unmet = defaultdict(list)
     for egress in egresses:
-        name, pool = egress["metadata"]["name"], egress["spec"]["externalIPPool"]
-        address = egress["spec"].get("egressIP")
-        told = [
-            each
-            for each in (egress.get("status") or {}).get("conditions", ())
-            if each["type"] == "IPAllocated"
-        ]
-        if [each["status"] for each in told] == ["True"] and address:
-            holders[pool, str(ipaddress.ip_address(address))].append(("egress", name, False))
-        elif [each["status"] for each in told] == ["False"]:
-            unmet[pool].append((name, address))
-        else:
-            wrong.append(f"egress {name} has {address} and is told {told}")
+        name, status = egress["metadata"]["name"], egress.get("status") or {}
+        entries = addresses(egress["spec"])
+        listed = [ip for ip, _ in entries if ip]
+        told = [each["status"] for each in status.get("conditions", ()) if each["type"] == "IPAllocated"]
+        allocated = status.get("allocatedIPs", [])
+        if "externalIPPool" in egress["spec"]:
+            if allocated:
+                wrong.append(f"egress {name} has allocatedIPs without lists")
+            allocated = listed if told == ["True"] else []
+        if (
+            told != [str(len(allocated) == len(entries))]
+            or allocated != [ip for ip in listed if ip in allocated]
+            or len(set(listed)) < len(listed)
+        ):
+            wrong.append(f"egress {name} has {entries} and the status {status}")
+        for address, pool in entries:
+            if address in allocated:
+                holders[pool, str(ipaddress.ip_address(address))].append(("egress", name, False))
+            else:
+                unmet[pool].append((name, address, listed))
     for service in services:
         metadata = service["metadata"]
         pool = metadata["annotations"]["service.antrea.io/external-ip-pool"]
@@ -98,7 +117,7 @@ def faults(egresses: list[Any], services: list[Any], pools: list[Any]) -> list[s
             if service["spec"].get("loadBalancerIP", ingress[0]["ip"]) != ingress[0]["ip"]:
                 wrong.append(f"service {metadata['name']} wants something else")
         else:
-            unmet[pool].append((metadata["name"], service["spec"].get("loadBalancerIP")))
+            unmet[pool].append((metadata["name"], service["spec"].get("loadBalancerIP"), []))
     for (pool, address), those in holders.items():
         if pool not in present or address not in OFFERS[pool]:
             wrong.append(f"{those} have {address}, which {pool} does not give")
@@ -109,9 +128,9 @@ def faults(egresses: list[Any], services: list[Any], pools: list[Any]) -> list[s
         usage = {"total": len(OFFERS[pool]), "used": len(taken)}
         if (document.get("status") or {}).get("usage") != usage:
             wrong.append(f"{pool} says {document.get('status')} and not {usage}")
-        for name, wish in unmet[pool]:
+        for name, wish, listed in unmet[pool]:
             free = set(OFFERS[pool]) - set(taken)
-            if wish in free or (not wish and free):
+            if wish in free or (not wish and free - set(listed)):
                 wrong.append(f"{name} has got nothing, and {free} are free")
     return wrong
 

@@ -6,7 +6,7 @@ start.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
 from apis.addresses import IPAddress
@@ -30,10 +30,12 @@ class Written(NamedTuple):
     holding: Allocation
     confirmed: bool  # the IP was allocated, not just requested
     since: str  # the holder's creationTimestamp
+    cleared: bool = False  # a user has cleared the IP in the spec, so only the status records it
 
     @property
-    def rank(self) -> tuple[bool, str, str, str]:
-        return not self.confirmed, self.since, self.holder.namespace, self.holder.name
+    def rank(self) -> tuple[int, str, str, str]:
+        doubt = int(self.cleared) if self.confirmed else 2
+        return doubt, self.since, self.holder.namespace, self.holder.name
 
 
 class IPAllocator:
@@ -47,10 +49,10 @@ class IPAllocator:
         self._used = used
         self._chance = chance
         self._pools: dict[str, AddressPool] = {}
-        self._holdings: dict[Target, Allocation] = {}
+        self._holdings: dict[Target, tuple[Allocation, ...]] = {}
         self._holders: dict[Allocation, set[Target]] = {}  # several Services may share one
         self._waiting: dict[str, dict[Target, None]] = {}  # by pool, in arrival order
-        self._awaited: dict[Target, str] = {}  # the pool that each holder waits for
+        self._awaited: dict[Target, set[str]] = {}  # the pools that each holder waits for
 
     # --- pools ---
 
@@ -63,8 +65,9 @@ class IPAllocator:
             self._pools[name] = AddressPool(ranges, held)
         self._used(name)
         if ranges is None or self._pools[name].used < len(held):  # an allocation became invalid
-            for holder in [each for each, holding in self._holdings.items() if holding.pool == name]:
-                self._chance(holder)
+            for holder, holdings in self._holdings.items():
+                if any(each.pool == name for each in holdings):
+                    self._chance(holder)
         self.freed(name)
 
     def usage(self, name: str) -> tuple[int, int] | None:
@@ -78,13 +81,17 @@ class IPAllocator:
     def freed(self, name: str) -> None:
         """Requeue the Egresses and Services that are waiting for an IP from the pool."""
         for holder in self._waiting.pop(name, {}):
-            del self._awaited[holder]
+            self._awaited[holder].remove(name)
             self._chance(holder)
 
     # --- holders ---
 
     def holding(self, holder: Target) -> Allocation | None:
-        return self._holdings.get(holder)
+        """Return the holder's first allocation. A Service has at most one."""
+        return next(iter(self.allocations(holder)), None)
+
+    def allocations(self, holder: Target) -> tuple[Allocation, ...]:
+        return self._holdings.get(holder, ())
 
     def holders(self, holding: Allocation) -> frozenset[Target]:
         return frozenset(self._holders.get(holding, ()))
@@ -95,15 +102,21 @@ class IPAllocator:
         return pool is not None and holding.address in pool
 
     def take(
-        self, holder: Target, pool: str, address: IPAddress | None = None, *, share: bool = False
+        self,
+        holder: Target,
+        pool: str,
+        address: IPAddress | None = None,
+        *,
+        share: bool = False,
+        avoid: Collection[IPAddress] = (),
     ) -> IPAddress:
-        """Allocate ``address``, or the lowest free IP. Raises PoolError if it is unavailable.
+        """Allocate ``address``, or the lowest free IP outside ``avoid``. Raises PoolError if unavailable.
 
-        The pool must exist and the holder must have no IP. ``share`` allows an IP that others hold.
+        The pool must exist. ``share`` allows an IP that others hold.
         """
         found = self._pools[pool]
         if address is None:
-            address = found.lowest_free()
+            address = found.lowest_free(avoid)
         holding = Allocation(pool, address)
         if not (share and holding in self._holders and address in found):
             found.take(address)
@@ -126,38 +139,41 @@ class IPAllocator:
         self._note(written.holder, holding)
         self._used(holding.pool)
 
-    def release(self, holder: Target) -> None:
-        holding = self._holdings.pop(holder, None)
-        if holding is None:
-            return
-        others = self._holders[holding]
-        others.discard(holder)
-        if not others:
-            del self._holders[holding]
-            if holding.pool in self._pools:
-                self._pools[holding.pool].release(holding.address)
-            self._used(holding.pool)
-        self.freed(holding.pool)
+    def release(self, holder: Target, keep: Collection[Allocation] = ()) -> None:
+        """Release the holder's allocations, except those in ``keep``."""
+        for holding in self._holdings.pop(holder, ()):
+            if holding in keep:
+                self._note(holder, holding)
+                continue
+            others = self._holders[holding]
+            others.discard(holder)
+            if not others:
+                del self._holders[holding]
+                if holding.pool in self._pools:
+                    self._pools[holding.pool].release(holding.address)
+                self._used(holding.pool)
+            self.freed(holding.pool)
 
     def wait(self, holder: Target, pool: str) -> None:
         """Requeue the Egress or Service later, when the pool changes or one of its IPs is released."""
-        if self._awaited.get(holder) != pool:
-            self._stop_waiting(holder)
-            self._awaited[holder] = pool
+        self.wait_for_any(holder, {pool})
+
+    def wait_for_any(self, holder: Target, pools: Collection[str]) -> None:
+        """Replace the pools that the holder waits for. It keeps its place in the queues that remain."""
+        for pool in self._awaited.pop(holder, set()).difference(pools):
+            del self._waiting[pool][holder]
+            if not self._waiting[pool]:
+                del self._waiting[pool]
+        for pool in pools:
+            self._awaited.setdefault(holder, set()).add(pool)
             self._waiting.setdefault(pool, {})[holder] = None
 
     def forget(self, holder: Target) -> None:
         """Drop the state of an Egress or Service that was deleted or no longer uses a pool."""
-        self._stop_waiting(holder)
+        self.wait_for_any(holder, ())
         self.release(holder)
 
-    def _stop_waiting(self, holder: Target) -> None:
-        pool = self._awaited.pop(holder, None)
-        if pool is not None:
-            del self._waiting[pool][holder]
-            if not self._waiting[pool]:
-                del self._waiting[pool]
-
     def _note(self, holder: Target, holding: Allocation) -> None:
-        self._holdings[holder] = holding
+        if holding not in (held := self.allocations(holder)):
+            self._holdings[holder] = (*held, holding)
         self._holders.setdefault(holding, set()).add(holder)

@@ -6,8 +6,10 @@ from typing import Any, Final
 
 import msgspec
 
+from apis.addresses import IPAddress
 from apis.antrea.egresses import Egress, EgressStatus
 from apis.kubernetes.meta import Condition
+from controller.features.egress.externalips.pool import parsed
 from runtime.clock import now_text
 
 IP_ALLOCATED: Final = "IPAllocated"
@@ -17,6 +19,15 @@ CLOUD_IP_ASSIGNED: Final = "CloudIPAssigned"
 def find_condition(egress: Egress, condition_type: str) -> Condition | None:
     conditions = (egress.status.conditions if egress.status else None) or ()
     return next((each for each in conditions if each.type == condition_type), None)
+
+
+def confirmed_ips(egress: Egress) -> list[IPAddress]:
+    """Return the IPs that the status reports as allocated. The spec may have changed since."""
+    status, allocated = egress.status or EgressStatus(), find_condition(egress, IP_ALLOCATED)
+    texts = status.allocated_ips or ()
+    if not texts and allocated is not None and allocated.status == "True":
+        texts = (egress.spec.egress_ip or status.egress_ip,)
+    return [ip for text in texts if (ip := parsed(text))]
 
 
 def updated_status(egress: Egress, condition_type: str, desired: Condition | None) -> dict[str, Any] | None:

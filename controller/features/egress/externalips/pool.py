@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from apis.addresses import AddressError, IPAddress, Range, from_bytes, to_bytes
@@ -42,8 +42,12 @@ class _Part:
         self.taken = int.from_bytes(bits, "little")
         return own
 
-    def lowest_free(self) -> IPAddress | None:
-        offset = (~self.taken & (self.taken + 1)).bit_length() - 1
+    def lowest_free(self, avoid: Collection[IPAddress]) -> IPAddress | None:
+        taken = self.taken
+        for address in avoid:
+            if (offset := self.offset(address)) is not None:
+                taken |= 1 << offset
+        offset = (~taken & (taken + 1)).bit_length() - 1
         return self.kind(self.first + offset) if offset < self.count else None
 
 
@@ -67,10 +71,10 @@ class AddressPool:
         """Return whether the IP is in the pool, allocated or not."""
         return any(part.offset(address) is not None for part in self._parts)
 
-    def lowest_free(self) -> IPAddress:
+    def lowest_free(self, avoid: Collection[IPAddress] = ()) -> IPAddress:
         """Return the lowest free IP of the first range that has one. Raises PoolError if exhausted."""
         for part in self._parts:
-            address = part.lowest_free()
+            address = part.lowest_free(avoid)
             if address is not None:
                 return address
         raise PoolError("cannot allocate IP in any range")
