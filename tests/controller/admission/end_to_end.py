@@ -47,8 +47,8 @@ SWITCHED_OFF = {
     "gateoff-e2e-ippool-v1alpha2-create": "AntreaIPAM",
     "gateoff-e2e-sbc-create": "SupportBundleCollection",
 }
-# Here Egress is served as v1alpha2 too.
-DIFFERENT = {"kubectl-old-version", *SWITCHED_OFF}
+# Here Egress is served as v1alpha2 too, and can have several addresses.
+DIFFERENT = {"kubectl-old-version", "e2e-egress-ips", *SWITCHED_OFF}
 _NOT_BUILT = re.compile(f"Warning: {remark('.*')}\n")
 
 

@@ -29,13 +29,14 @@ ALONE = (
     "validate-antreanodeconfig",
 )
 ASKING = ("validate-traceflow", "validate-packetcapture", "validate-supportbundlecollection")
+DIFFERENT = {"egress-ips-empty-string", "egress-pools"}  # upstream refuses all lists; see test_egresses.py
 IN_DEFAULT_GATES = {"gateon-packetcapture", "gateon-tf", "gateon-egress", "gateon-pool"}
 
 
 @pytest.mark.parametrize(
     ("name", "case"),
     [
-        *cases(*ALONE),
+        *(p for p in cases(*ALONE) if p.values[1]["name"] not in DIFFERENT),
         *(p for p in cases("default-gates") if p.values[1]["name"] in IN_DEFAULT_GATES),
     ],
 )
