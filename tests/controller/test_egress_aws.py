@@ -135,6 +135,41 @@ async def test_the_address_follows_its_node_although_descriptions_are_stale(
 
 
 @pytest.mark.daemons
+async def test_each_of_several_addresses_is_assigned_and_survives_edits(plane, ec2):
+    other = "10.0.0.101"
+
+    async def edit(spec=None, **status):
+        await plane.kube.patch(EGRESSES.path(IP), {"spec": spec or {}})
+        await plane.kube.patch(EGRESSES.path(IP, subresource="status"), {"status": status})
+
+    def on_nodes(*numbers):
+        pairs = zip((IP, IPV6, other), numbers, strict=True)
+        return [{"egressIP": ip, "egressNode": f"node-{number}"} for ip, number in pairs]
+
+    async with leader(plane):
+        await place(plane, IP, 1)
+        await reported(plane, IP, "Assigned")
+        converted = {"egressIP": None, "externalIPPool": None, "externalIPPools": ["pool"] * 3}
+        await edit(converted, egressIP="", egressNode="")
+        await resynced(ec2)
+        await edit({"egressIPs": [IP, IPV6, other]}, allocatedIPs=[IP, IPV6], assignments=on_nodes(1, 2, 3))
+        assert (await reported(plane, IP, "NotAllocated")).startswith("spec.egressIPs[2]: ")
+        assert [ec2.holder(ip) for ip in (IP, IPV6, other)] == [1, 2, None]
+        await edit(allocatedIPs=[IP, IPV6, other], assignments=on_nodes(4, 2, 3))
+        assert (await reported(plane, IP, "InstanceNotFound")).startswith("spec.egressIPs[0]: ")
+        assert ec2.holder(other) == 3
+        await edit(assignments=on_nodes(1, 2, 3))
+        assert (await reported(plane, IP, "Assigned")).count("is assigned to") == 3
+    await edit({"egressIPs": None})
+    async with leader(plane):
+        await resynced(ec2)
+        assert len(changes(ec2)) == 3
+        await edit({"egressIPs": [other, IP], "externalIPPools": ["pool"] * 2}, allocatedIPs=[other, IP])
+        await eventually(lambda: ec2.holder(IPV6) is None, "the removed address is released")
+    assert len(changes(ec2)) == 4
+
+
+@pytest.mark.daemons
 async def test_addresses_that_others_assigned_are_neither_taken_nor_released(plane, ec2):
     ec2.addresses[2].append(IP)
     async with leader(plane):

@@ -1,4 +1,4 @@
-"""Follow ``status.egressNode``: assign each Egress IP in EC2, and report in the CloudIPAssigned condition."""
+"""Assign each Egress IP in EC2 to the Node that the status names, and report in CloudIPAssigned."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from apis.addresses import IPAddress
-from apis.antrea.egresses import Egress, ExternalIPPool
+from apis.antrea.egresses import Address, Egress, ExternalIPPool
 from apis.kubernetes.meta import Condition
 from apis.labels import Selector, literal_selector
 from client.errors import ApiError, ConnectionFailed
@@ -25,8 +25,7 @@ from controller.features.egress.aws.nodes import AWS_CAPACITY, MAX_EGRESS_IPS, N
 from controller.features.egress.aws.records import Records, RecordsError
 from controller.features.egress.externalips.conditions import (
     CLOUD_IP_ASSIGNED,
-    IP_ALLOCATED,
-    find_condition,
+    confirmed_ips,
     updated_status,
 )
 from controller.features.egress.externalips.pool import parsed
@@ -67,6 +66,7 @@ class AWSReconciler:
         self._pools = Table("ExternalIPPool", _read_pool)
         self._nodes = Table("Node", read_node)
         self._failures: dict[IPAddress, _Failure] = {}
+        self._retained: dict[str, set[IPAddress]] = {}  # by Egress UID
         self._loop = ReconcileLoop(
             "egress-aws",
             self._reconcile,
@@ -101,32 +101,45 @@ class AWSReconciler:
         except (EC2Error, RecordsError) as error:
             unknown = Condition(CLOUD_IP_ASSIGNED, "Unknown", None, "CheckFailed", str(error))
             async for egress in paced(list(self._egresses.objects.values())):
-                await self._report(egress, unknown if _allocated_ip(egress) else None)
+                await self._report(egress, unknown if _allocated(egress) else None)
             raise
-        egresses = [
-            (each, _allocated_ip(each)) async for each in paced(list(self._egresses.objects.values()))
-        ]
-        # A release drops the Elastic IP, so an Egress keeps its address while it has no Node.
-        for unused in self._addresses.owned - {ip for _, ip in egresses}:  # first, to make room
+        egresses = list(self._egresses.objects.values())
+        self._retained = {each.metadata.uid: self._retained_ips(each) async for each in paced(egresses)}
+        for unused in set(self._addresses.owned).difference(*self._retained.values()):  # first, to make room
             await self._change(unused, None)
         await self._assign_all(egresses)
         async for name, node in paced(list(nodes.items())):
             await self._publish_capacity(name, node)
 
-    async def _assign_all(self, egresses: Sequence[tuple[Egress, IPAddress | None]]) -> None:
+    def _retained_ips(self, egress: Egress) -> set[IPAddress]:
+        """Return the IPs that must not be released, because a release drops the Elastic IP.
+
+        An Egress keeps an address while it has no Node, and until the allocator has processed an edit.
+        """
+        pooled = [each for each in egress.spec.addresses if each.pool]
+        if egress.status is None or not pooled:
+            return set()
+        ips = set(confirmed_ips(egress))
+        for address in pooled:
+            if not egress.status.is_refused(address):
+                ip = parsed(address.ip)
+                ips.update([ip] if ip else self._retained.get(egress.metadata.uid, ()))
+        return ips
+
+    async def _assign_all(self, egresses: Sequence[Egress]) -> None:
         targets: dict[IPAddress, Interface] = {}
         waiting: list[IPAddress] = []
-        async for egress, ip in paced(egresses):
-            result = None
-            if ip is not None:
+        async for egress in paced(egresses):
+            results: dict[str, Condition] = {}
+            for ip, address in _allocated(egress).items():
                 try:
-                    targets[ip] = self._target(egress, ip)
-                    result = await self._assign(ip, targets[ip])
+                    targets[ip] = self._target(egress, address, ip)
+                    results[address.ip] = await self._assign(ip, targets[ip])
                 except NotAssignable as problem:
-                    result = condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
+                    results[address.ip] = condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
                     if problem.reason == CAPACITY_EXCEEDED:
                         waiting.append(ip)
-            await self._report(egress, result)
+            await self._report(egress, _summarize(egress, results) if results else None)
         if await self._make_room(waiting, targets):
             self._loop.trigger()
 
@@ -157,10 +170,10 @@ class AWSReconciler:
         logger.warning("Unassigned the Egress IP %s in EC2, because another Egress needs its slot", evicted)
         return True
 
-    def _target(self, egress: Egress, ip: IPAddress) -> Interface:
+    def _target(self, egress: Egress, address: Address, ip: IPAddress) -> Interface:
         """Return the interface that should have the IP. Raises NotAssignable."""
-        name = egress.status.egress_node if egress.status and parsed(egress.status.egress_ip) == ip else ""
-        node, pool = self._nodes.objects.get(name), self._pools.objects.get(egress.spec.external_ip_pool)
+        name = egress.status.assignment(address.ip).egress_node if egress.status else ""
+        node, pool = self._nodes.objects.get(name), self._pools.objects.get(address.pool)
         # Any agent can name its own Node in the status, so the pool's selector is checked here too.
         if node is None or pool is None or not pool.matches(node.labels):
             message = f"No Node of the ExternalIPPool has {ip}; see the IPAssigned condition"
@@ -214,9 +227,24 @@ class AWSReconciler:
                 raise
 
 
-def _allocated_ip(egress: Egress) -> IPAddress | None:
-    """Return the Egress's IP if it was allocated from a pool."""
-    allocated = find_condition(egress, IP_ALLOCATED)
-    if egress.spec.external_ip_pool and allocated is not None and allocated.status == "True":
-        return parsed(egress.spec.egress_ip)
-    return None
+def _allocated(egress: Egress) -> dict[IPAddress, Address]:
+    """Return the Egress's addresses that were allocated from a pool."""
+    confirmed = confirmed_ips(egress)
+    return {
+        ip: each
+        for each in egress.spec.addresses
+        if each.pool and (ip := parsed(each.ip)) and ip in confirmed
+    }
+
+
+def _summarize(egress: Egress, results: Mapping[str, Condition]) -> Condition:
+    """Combine the conditions of the Egress's IPs. The first failure provides the reason."""
+    message = "No IP is allocated; see the IPAllocated condition"
+    missing = condition(CLOUD_IP_ASSIGNED, False, "NotAllocated", message)
+    indexed = [(index, results.get(each.ip, missing)) for index, each in enumerate(egress.spec.addresses)]
+    shown = [(index, each) for index, each in indexed if each.status != "True"] or indexed
+    messages = (
+        f"spec.egressIPs[{index}]: {each.message}" if egress.spec.has_lists else each.message
+        for index, each in shown
+    )
+    return msgspec.structs.replace(shown[0][1], message=". ".join(messages))
