@@ -54,6 +54,13 @@ spec:
         [variables.oldStatus, variables.status].map(status,
         status.?conditions.orValue([]).filter(condition, condition.?type.orValue('') != 'IPAssigned').map(condition,
         ['type', 'status', 'reason', 'message'].map(key, condition[?key].orValue(''))))
+    # An Egress's [IP, Node] pairs, before and after: the one at the top of the status, and those in its assignments.
+    - name: egressPair
+      expression: "[variables.oldStatus, variables.status].map(status, ['egressIP', 'egressNode'].map(key, status[?key].orValue('')))"
+    - name: assignments
+      expression: >-
+        [variables.oldStatus, variables.status].map(status,
+        status.?assignments.orValue([]).map(entry, ['egressIP', 'egressNode'].map(key, entry[?key].orValue(''))))
   validations:
     - expression: "!(variables.resource in ['nodes', 'antreaagentinfos', 'gateways']) || request.name == variables.node"
       messageExpression: variables.agent + ' may not write the objects of another Node'
@@ -87,11 +94,25 @@ spec:
         variables.oldStatus.?ipAddresses.orValue([]).filter(entry, entry.?owner.?pod.?nodeName.orValue(variables.node) != variables.node)
       messageExpression: variables.agent + ' may not change the IPPool allocations of another Node'
       reason: Forbidden
-    # Any agent may clear the assignment: the last owner may be down.
+    # Any agent may clear an assignment: the last owner may be down. It may name another Node only by copying a pair.
     - expression: >-
-        variables.resource != 'egresses' || variables.status.?egressNode.orValue('') in ['', variables.node] &&
+        variables.resource != 'egresses' ||
+        variables.assignments[1].all(pair, pair[1] in ['', variables.node] ||
+        pair in variables.assignments[0] || pair == variables.egressPair[0]) &&
+        (variables.egressPair[1][1] in ['', variables.node] || has(variables.old.spec.egressIPs) &&
+        variables.assignments[1].filter(pair, pair[1] != '')[?0] == optional.of(variables.egressPair[1])) &&
         variables.otherConditions[0] == variables.otherConditions[1]
       messageExpression: variables.agent + ' may only assign an Egress to itself or mark it as unassigned'
+      reason: Forbidden
+    # Agents up to 0.2.0 leave the assignments unchanged.
+    - expression: >-
+        variables.resource != 'egresses' || variables.assignments[1].size() == 0 ||
+        variables.assignments[1] == variables.assignments[0] ||
+        variables.assignments[1].map(pair, pair[0]) == variables.old.spec.?egressIPs.orValue([]).filter(ip, ip != '')
+      messageExpression: variables.agent + ' may write only one assignment for each of spec.egressIPs, in that order'
+      reason: Forbidden
+    - expression: variables.resource != 'egresses' || variables.status.?allocatedIPs == variables.oldStatus.?allocatedIPs
+      messageExpression: variables.agent + ' may not change the allocatedIPs of an Egress'
       reason: Forbidden
     - expression: >-
         variables.resource != 'traceflows' || request.operation != 'UPDATE' ||

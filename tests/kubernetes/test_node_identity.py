@@ -291,6 +291,67 @@ async def test_an_agent_assigns_an_egress_only_to_itself(nodes: Nodes) -> None:
         assert expected in await nodes.write("PATCH", EGRESSES.path("e", "", "status"), {"status": status})
 
 
+async def test_an_agent_changes_only_its_own_assignments_of_an_egress(nodes: Nodes) -> None:
+    a, b, obsolete = "192.0.2.11", "2001:db8::12", "192.0.2.13"
+    kube, path = nodes.plane.kube, EGRESSES.path("lists", "", "status")
+
+    def pair(ip: str, node: str) -> dict[str, Any]:
+        return {"egressIP": ip, "egressNode": node}
+
+    def status(*pairs: tuple[str, str]) -> dict[str, Any]:
+        entries = [pair(ip, node) if node else {"egressIP": ip, "message": "none"} for ip, node in pairs]
+        return {"assignments": entries} | next((pair(*each) for each in pairs if each[1]), pair("", ""))
+
+    async def check(*cases: tuple[dict[str, Any], str]) -> None:
+        for new, expected in cases:
+            assert expected in await nodes.write("PATCH", path, {"status": new}), new
+
+    await nodes.plane.create(custom("Egress", "lists", {"appliedTo": {}, "egressIPs": [a, b]}))
+    await check((status((a, ""), (b, "one")), ALLOWED), (status((a, "two"), (b, "one")), REJECTED))
+    for stored in (pair(a, "two"), status((obsolete, "three"), (a, "two"))):  # the first is from egressIP
+        await kube.patch(path, {"status": stored})
+        await check(
+            (status((a, "two"), (b, "one")), ALLOWED),
+            (status((a, "two"), (b, "")), ALLOWED),
+            (status((a, "one"), (b, "one")), ALLOWED),
+            (status((a, ""), (b, "")), ALLOWED),
+            (status((a, "two"), (b, "two")), REJECTED),
+            (status((a, "three"), (b, "one")), REJECTED),
+            (status((a, "two"), (b, "one")) | pair(b, "two"), REJECTED),
+            (status((a, ""), (b, "")) | pair(a, "two"), REJECTED),
+            (status((b, "one"), (a, "two")), "in that order"),
+            (status((a, "two"), (b, ""), ("192.0.2.99", "one")), "in that order"),
+            (status((a, "two"), (b, "one")) | {"allocatedIPs": [b]}, "allocatedIPs"),
+        )
+    await kube.patch(EGRESSES.path("lists"), {"spec": {"egressIPs": None, "egressIP": a}})
+    await check(
+        (pair(a, "one") | {"assignments": None}, ALLOWED),
+        (pair(a, "one"), ALLOWED),  # as 0.2.0 writes
+        (pair("", ""), ALLOWED),
+        (pair(a, "two"), REJECTED),
+    )
+
+    # The controller's writes pass its own webhook, and both API versions have the new fields.
+    pool = {"ipRanges": [{"start": a, "end": a}], "nodeSelector": {}}
+    await nodes.plane.create(custom("ExternalIPPool", "tiny", pool))
+    spec = {
+        "externalIPPools": ["tiny"] * 2,
+        "destinations": [{"cidr": "10.0.0.0/8"}],
+        "strictEnforcement": True,
+    }
+    old_version = EGRESSES.path("lists").replace("v1beta1", "v1alpha2")
+    await kube.patch(old_version, {"spec": spec | {"egressIP": None}})
+
+    async def allocated() -> Any:
+        egress = await nodes.plane.json(old_version)
+        return egress["spec"], egress["status"].get("allocatedIPs")
+
+    await eventually(
+        allocated, "one IP is allocated", equals=(spec | {"appliedTo": {}, "egressIPs": [a, ""]}, [a])
+    )
+    await check((status((a, "one")), ALLOWED), (status((a, "one")) | {"allocatedIPs": None}, "allocatedIPs"))
+
+
 async def test_an_agent_adds_only_its_own_traceflow_results(nodes: Nodes) -> None:
     path = TRACEFLOWS.path("running", "", "status")
     await nodes.plane.create(trace("running", "two"))
