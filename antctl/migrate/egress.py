@@ -19,6 +19,7 @@ from antctl.errors import CommandError, ServerFailure
 from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of, poll
 from antctl.install.migration import POOL_REQUIREMENT
 from antctl.migrate.nodes import Nodes
+from apis.antrea.egresses import Assignment, Egress, EgressStatus
 from apis.antrea.migration import Stage
 from apis.labels import LabelSelector, literal_selector
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
@@ -64,6 +65,19 @@ def moves_safely(pool: Pool, chosen: Set[str], moved: Set[str]) -> bool:
     return pool.owners <= chosen <= pool.allowed or (bool(pool.allowed) and pool.allowed <= chosen <= moved)
 
 
+def assignments_by_pool(egresses: Iterable[Object]) -> dict[str, list[Assignment]]:
+    """Return the Egresses' addresses with their Nodes, by the name of the pool."""
+    found = defaultdict(list)
+    for egress in (msgspec.convert(each, Egress) for each in egresses):
+        status = egress.status or EgressStatus()
+        for ip, pool in egress.spec.addresses:
+            # A single address's Node counts even if the status names no IP, or an outdated one.
+            found[pool].append(
+                status.assignment(ip) if egress.spec.has_lists else Assignment(ip, status.egress_node)
+            )
+    return found
+
+
 class EgressPools:
     """``release`` waits until some Nodes have none of some addresses.
 
@@ -82,21 +96,19 @@ class EgressPools:
         self._kube, self._nodes, self._release, self._progress = kube, nodes, release, progress
 
     def in_use(self) -> list[Pool]:
-        egresses = defaultdict(list)
-        for egress in self._kube.items(EGRESSES.path()):
-            egresses[egress["spec"].get("externalIPPool")].append(egress)
+        assignments = assignments_by_pool(self._kube.items(EGRESSES.path()))
         reachable = set(self._nodes.reachable())
         return [
             Pool(
                 name_of(pool),
                 self._matching(_own_selector(pool)) & reachable,
                 (selected := self._matching(pool["spec"].get("nodeSelector") or {})) & reachable,
-                {node for each in used if (node := each.get("status", {}).get("egressNode"))},
-                [address for each in used if (address := each["spec"].get("egressIP"))],
+                {each.egress_node for each in used if each.egress_node},
+                [each.egress_ip for each in used if each.egress_ip],
                 selected - reachable,
             )
             for pool in self._kube.items(EXTERNAL_IP_POOLS.path())
-            if (used := egresses[name_of(pool)])
+            if (used := assignments.get(name_of(pool)))
         ]
 
     def vacate(self, moving: Iterable[str], forward: bool) -> None:

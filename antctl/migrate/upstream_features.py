@@ -191,6 +191,12 @@ def describe_rollback(
             "Upstream would enforce these staged policies: "
             f"{abbreviate(list(map(objects.qualified, staged)))}. Enforce or delete them."
         )
+    for egress in kube.items(resources.EGRESSES.path()):  # upstream's CRD has these fields
+        if lists := [f"spec.{key}" for key in ("egressIPs", "externalIPPools") if egress["spec"].get(key)]:
+            plan.obstacles.append(
+                f"Upstream would ignore {', '.join(lists)} of the Egress {name_of(egress)}. "
+                "Give it one address in egressIP or externalIPPool, or delete it."
+            )
     for crd in crds:
         if (old := saved.get(path_of(crd))) and old["spec"] == crd["spec"]:
             continue

@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from antctl.migrate.egress import Pool, choose, moves_safely
+from antctl.migrate.egress import Pool, assignments_by_pool, choose, moves_safely
+from apis.antrea.egresses import Assignment
 
 
 @pytest.mark.parametrize("seed", range(100))
@@ -47,3 +48,17 @@ def test_pool_that_an_interrupted_run_has_emptied_gets_nodes_only_after_a_releas
     pool = Pool("pool", {"a", "b"}, set(), set(), [])
     assert choose(pool, {"b"}, {"a"}, forward=True) == {"a"}
     assert not moves_safely(pool, {"a"}, {"a"})
+
+
+def test_each_address_of_an_egress_counts_for_its_own_pool() -> None:
+    first, second = ({"egressIP": f"192.0.2.{n}", "egressNode": f"node-{n}"} for n in (1, 2))
+    lists = {"egressIPs": ["192.0.2.1", "192.0.2.2"], "externalIPPools": ["p", "q", "r"]}
+    egresses = [
+        {"spec": lists, "status": first | {"assignments": [first, second]}},
+        {"spec": {"egressIP": "192.0.2.3", "externalIPPool": "p"}, "status": {"egressNode": "node-3"}},
+    ]
+    assert assignments_by_pool(egresses) == {
+        "p": [Assignment("192.0.2.1", "node-1"), Assignment("192.0.2.3", "node-3")],
+        "q": [Assignment("192.0.2.2", "node-2")],
+        "r": [Assignment()],
+    }
