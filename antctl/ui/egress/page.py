@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import groupby
 from typing import Any
 
 import msgspec
@@ -11,7 +12,7 @@ from antctl.ui.egress.holders import Holder, holders
 from antctl.ui.policies import words
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
-from antctl.ui.widgets.parts import address, ago, card, link, nothing, status, table
+from antctl.ui.widgets.parts import address, ago, badge, card, link, nothing, status, table
 from apis.antrea.egresses import ExternalIPPool, Usage
 
 
@@ -25,7 +26,7 @@ class EgressPage(Page):
         super().build()
 
     async def show(self) -> None:
-        found = [each for each in holders(self.cluster) if self._matches(" ".join(each))]
+        found = [each for each in holders(self.cluster) if self._matches(_search_text(each))]
         self.body.show(self._addresses(found), self._pools(found), self._history(found))
 
     def _matches(self, text: str) -> bool:
@@ -36,20 +37,15 @@ class EgressPage(Page):
 
     def _addresses(self, found: list[Holder]) -> Node:
         shown, pager = self.paged(found)
-        rows: list[list[Content]] = [
-            [
-                [tag("span.muted", f"{each.kind} "), self._filter(each.name)],
-                each.address,
-                self._filter(each.node),
-                self._filter(each.pool),
-                each.pods,
-                [status("warn", "Not assigned"), tag("small", each.problem)]
-                if each.problem
-                else status("good", "Assigned"),
-                each.node and link("Flows", address("/flows", egress=each.name)),
-            ]
-            for each in shown
-        ]
+        rows: list[list[Content] | Node] = []
+        for _, group in groupby(shown, lambda each: (each.kind, each.name)):
+            addresses = list(group)
+            first = addresses[0]
+            flows = any(each.node for each in addresses)
+            rows += (self._address(each, each is first, flows) for each in addresses)
+            if first.overruled:
+                tone = "warn" if first.overruled_reason == "OlderEgress" else "info"
+                rows.append(tag("small", badge(tone, "Overruled"), f" {first.name}: {first.overruled}"))
         none = nothing(
             self.cluster.egresses,
             "No Egress matches" if self["q"] else "No Egresses",
@@ -60,6 +56,22 @@ class EgressPage(Page):
             table(("Holder", "Address", "Node", "Pool", "Applies to", "Status", ""), rows) or none,
             aside=pager,
         )
+
+    def _address(self, holder: Holder, first: bool, flows: bool) -> list[Content]:
+        """Return a row. Only the ``first`` row of an Egress has the details that all its addresses share."""
+        details = (holder.destinations and f"To {holder.destinations}", holder.strict)
+        return [
+            [tag("span.muted", f"{holder.kind} "), self._filter(holder.name)],
+            holder.address,
+            self._filter(holder.node),
+            self._filter(holder.pool),
+            [holder.pods, *(tag("small", text) for text in details if text)] if first else "",
+            [
+                status(*holder.state),
+                *(tag("small", text) for text in (holder.dropping, holder.problem) if text),
+            ],
+            link("Flows", address("/flows", egress=holder.name)) if first and flows else "",
+        ]
 
     def _pools(self, found: list[Holder]) -> Node:
         used = {each.pool for each in found}
@@ -113,6 +125,11 @@ class EgressPage(Page):
             "Moves are Events, which Kubernetes keeps for an hour by default.",
         )
         return card("History", table(("When", "Egress", "Event"), rows) or none, aside=pager)
+
+
+def _search_text(holder: Holder) -> str:
+    # The condition's message is left out, because it names other Egresses.
+    return " ".join(holder._replace(overruled=holder.overruled and "Overruled", overruled_reason=""))
 
 
 def _time(event: dict[str, Any]) -> str:

@@ -63,15 +63,7 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
             for sentence in encryption.problems(infos, mode):
                 name, _, why = sentence.partition(": ")
                 yield Finding("bad", "Not encrypted", f"Node {name}", f"{mode}: {why}")
-    for holder in holders(cluster):
-        if holder.problem:
-            yield Finding(
-                "warn",
-                "Not assigned",
-                f"{holder.kind} {holder.name}",
-                holder.problem,
-                address("/egress", q=holder.name),
-            )
+    yield from dict.fromkeys(_address_findings(cluster))  # the addresses of an Egress can share a finding
     for policy in cluster.policies.search():
         standing = cluster.realization.of(policy)
         if standing.tone in ("warn", "bad"):
@@ -95,3 +87,12 @@ def _of_controllers(cluster: Cluster) -> Iterator[Finding]:
     for each in replicas(cluster):
         if not is_ready(each):
             yield Finding("warn", "Not ready", f"Controller {replica_name(each)}", "Its Pod is not ready.")
+
+
+def _address_findings(cluster: Cluster) -> Iterator[Finding]:
+    for holder in holders(cluster):
+        who, href = f"{holder.kind} {holder.name}", address("/egress", q=holder.name)
+        if holder.problem:
+            yield Finding(*holder.state, who, f"{holder.dropping} {holder.problem}".lstrip(), href)
+        if holder.overruled_reason == "OlderEgress":  # a more specific destination is normally intended
+            yield Finding("warn", "Overruled", who, holder.overruled, href)

@@ -239,6 +239,28 @@ def test_an_egress_is_seen_to_lose_its_node_and_to_move(page: Page, scene: Scene
     )
 
 
+PARTNER_EGRESS = """
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: partner}
+spec:
+  appliedTo: {podSelector: {matchLabels: {app: gateway}}}
+  egressIPs: [172.31.0.201, 172.31.0.202]
+  destinations: [{cidr: 198.51.100.0/24, except: [198.51.100.128/25]}]
+  strictEnforcement: true
+"""
+
+
+def test_a_strict_egress_is_seen_to_drop_traffic_and_to_overrule(page: Page, scene: Scene) -> None:
+    with scene.having(PARTNER_EGRESS):
+        go(page, "Overview")
+        expect(card(page, "Needs attention")).to_contain_text("Egress partnerDropping traffic")
+        page.goto("/egress")
+        expect(row(page, "172.31.0.201").first).to_contain_text("To 198.51.100.0/24 except 198.51.100.128/25")
+        expect(card(page, "Addresses").get_by_text("Dropping traffic")).to_have_count(2)
+        expect(row(page, "Overruled")).to_contain_text("Egress partner (more specific) for 198.51.100.0/24")
+
+
 def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) -> None:
     go(page, "Trace")
     button(page, "Start trace").click()
