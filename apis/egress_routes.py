@@ -30,8 +30,8 @@ class Candidate(NamedTuple):
     name: str
     destinations: tuple[Destination, ...]
     strict: bool
-    has_address: bool
-    usable: bool  # one of its addresses is on a Node, or has no pool
+    has_address: bool  # also true while the Egress has no IP at all, because its family is unknown
+    usable: bool  # one of its addresses is on a Node, or has no pool and the Egress is not strict
 
 
 def parse_destinations(spec: EgressSpec) -> tuple[Destination, ...]:
@@ -50,8 +50,8 @@ def parse_destinations(spec: EgressSpec) -> tuple[Destination, ...]:
 def routing_table(candidates: Iterable[Candidate], version: int) -> dict[IPNetwork, str]:
     """Return the name of the Egress for each prefix, or "" where none applies. See ``lookup``.
 
-    ``candidates`` are ordered oldest first. A strict Egress that has no address of this family loses ties, so
-    that a Pod can have one Egress for each family.
+    ``candidates`` are ordered oldest first. A strict Egress of only the other family loses ties,
+    so that a Pod can have one Egress for each family.
     """
     claims: dict[IPNetwork, list[tuple[str, frozenset[IPNetwork]]]] = {}
     for candidate in sorted(candidates, key=lambda each: not each.has_address):

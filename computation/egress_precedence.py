@@ -36,12 +36,18 @@ class Claim(NamedTuple):
             parse_destinations(spec),
             spec.strict_enforcement,
             frozenset(ip_address(each.ip).version for each in granted_addresses(egress)),
-            not (spec.has_lists or spec.destinations or spec.strict_enforcement),
+            spec.is_basic,
         )
 
     def candidate(self, version: int, usable: bool = True) -> Candidate:
         has_address = version in self.families
-        return Candidate(self.name, self.destinations, self.strict, has_address, has_address and usable)
+        return Candidate(
+            self.name,
+            self.destinations,
+            self.strict,
+            has_address or not self.families,
+            has_address and usable,
+        )
 
 
 class Loss(NamedTuple):
@@ -67,7 +73,7 @@ def find_losses(claims: Iterable[Claim]) -> dict[str, set[Loss]]:
     found: dict[str, set[Loss]] = {}
     for version in (4, 6):
         candidates = [each.candidate(version) for each in by_age]
-        addressed = {each.name for each in candidates if each.has_address}
+        addressed = {each.name for each in by_age if version in each.families}
         kinds: dict[tuple[str, bool], set[Loss]] = {}
         for winner, matches in _contests(candidates, version):
             best = matches.pop(winner)

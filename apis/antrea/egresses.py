@@ -55,6 +55,11 @@ class EgressSpec(msgspec.Struct, rename="camel", omit_defaults=True):
         return bool(self.egress_ips or self.external_ip_pools)
 
     @property
+    def is_basic(self) -> bool:
+        """Whether the spec uses only the fields that Antrea v2.7 implements."""
+        return not (self.has_lists or self.destinations or self.strict_enforcement)
+
+    @property
     def addresses(self) -> tuple[Address, ...]:
         """All addresses, at least one. The entries of the two lists are paired by index."""
         ips, pools = self.egress_ips or (self.egress_ip,), self.external_ip_pools or (self.external_ip_pool,)
@@ -73,7 +78,7 @@ class EgressStatus(msgspec.Struct, rename="camel"):
     """The Egress IP and the node that holds it. Both are empty while it is unassigned.
 
     For an Egress with lists, they repeat the first of ``assignments`` that has a Node. Only such an Egress
-    has ``assignments``, which agents write, and ``allocated_ips``, which the controller writes.
+    has ``assignments``, which agents write, and the two lists of IPs, which the controller writes.
     """
 
     egress_node: str = ""
@@ -81,6 +86,7 @@ class EgressStatus(msgspec.Struct, rename="camel"):
     conditions: tuple[Condition, ...] | None = None
     assignments: tuple[Assignment, ...] | None = None
     allocated_ips: tuple[str, ...] | None = msgspec.field(default=None, name="allocatedIPs")
+    cloud_refused_ips: tuple[str, ...] | None = msgspec.field(default=None, name="cloudRefusedIPs")
 
     def assignment(self, ip: str) -> Assignment:
         """Return the state of an IP, given as it is written in the spec."""

@@ -111,8 +111,8 @@ spec:
         variables.assignments[1].map(pair, pair[0]) == variables.old.spec.?egressIPs.orValue([]).filter(ip, ip != '')
       messageExpression: variables.agent + ' may write only one assignment for each of spec.egressIPs, in that order'
       reason: Forbidden
-    - expression: variables.resource != 'egresses' || variables.status.?allocatedIPs == variables.oldStatus.?allocatedIPs
-      messageExpression: variables.agent + ' may not change the allocatedIPs of an Egress'
+    - expression: variables.resource != 'egresses' || ['allocatedIPs', 'cloudRefusedIPs'].all(key, variables.status[?key] == variables.oldStatus[?key])
+      messageExpression: variables.agent + ' may not change the allocatedIPs or cloudRefusedIPs of an Egress'
       reason: Forbidden
     - expression: >-
         variables.resource != 'traceflows' || request.operation != 'UPDATE' ||

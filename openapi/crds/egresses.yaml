@@ -204,6 +204,11 @@ spec:
                 type: array
                 items:
                   type: string
+              cloudRefusedIPs:
+                description: Those of egressIPs that the cloud does not deliver to their Node.
+                type: array
+                items:
+                  type: string
               conditions:
                 description: Latest observations of the state.
                 type: array
@@ -425,6 +430,11 @@ spec:
                       type: string
               allocatedIPs:
                 description: Those of egressIPs that their pools have allocated to this Egress.
+                type: array
+                items:
+                  type: string
+              cloudRefusedIPs:
+                description: Those of egressIPs that the cloud does not deliver to their Node.
                 type: array
                 items:
                   type: string

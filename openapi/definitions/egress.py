@@ -65,6 +65,7 @@ def _egress() -> Schema:
             "egressIP": string("Address in use. With egressIPs, the first that is on a Node."),
             "assignments": items("The state of each of egressIPs.", record("An address.", assignment)),
             "allocatedIPs": strings("Those of egressIPs that their pools have allocated to this Egress."),
+            "cloudRefusedIPs": strings("Those of egressIPs that the cloud does not deliver to their Node."),
             "conditions": conditions("IPAllocated", "IPAssigned", "Overruled"),
         },
     )

@@ -158,8 +158,10 @@ async def test_each_of_several_addresses_is_assigned_and_survives_edits(plane, e
         await edit(allocatedIPs=[IP, IPV6, other], assignments=on_nodes(4, 2, 3))
         assert (await reported(plane, IP, "InstanceNotFound")).startswith("spec.egressIPs[0]: ")
         assert ec2.holder(other) == 3
+        assert (await plane.json(EGRESSES.path(IP)))["status"]["cloudRefusedIPs"] == [IP]
         await edit(assignments=on_nodes(1, 2, 3))
         assert (await reported(plane, IP, "Assigned")).count("is assigned to") == 3
+        assert "cloudRefusedIPs" not in (await plane.json(EGRESSES.path(IP)))["status"]
     await edit({"egressIPs": None})
     async with leader(plane):
         await resynced(ec2)

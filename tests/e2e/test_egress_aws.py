@@ -17,6 +17,7 @@ from lab.addressing import OUTSIDE
 from lab.nodes import netns
 from lab.probing import Probe, Prober
 from tests.controller.control_plane import PROJECT
+from tests.e2e.egress_lists import sources
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support.ec2 import FakeEC2, use_endpoint
 from tests.support.lab import running_lab
@@ -83,5 +84,27 @@ async def test_replies_reach_the_egress_ip_after_moves_and_kills(lab):
         await eventually(
             lambda: asyncio.to_thread(leaves_with_egress_ip), "replies still arrive", ignoring=API_ERRORS
         )
+
+        # EC2 refuses the second address, because the other instance has it.
+        taken = "172.31.0.101"
+        ec2.addresses[1].append(taken)
+        pool = json.loads(await client.get(EGRESSES.path("web")))["spec"]["externalIPPool"]
+        spec = {
+            "egressIP": None,
+            "externalIPPool": None,
+            "egressIPs": [IP, taken],
+            "externalIPPools": [pool] * 2,
+        }
+        await client.patch(EGRESSES.path("web"), {"spec": spec})
+
+        async def state():
+            status = json.loads(await client.get(EGRESSES.path("web")))["status"]
+            nodes = [each.get("egressNode") for each in status.get("assignments", ())]
+            return nodes, status.get("cloudRefusedIPs"), await asyncio.to_thread(sources, pod, [OUTSIDE[4]])
+
+        await eventually(state, equals=(["node-2"] * 2, [taken], {IP}))
+        await client.patch(EGRESSES.path("web"), {"spec": {"egressIPs": [IP, "172.31.0.102"]}})
+        await eventually(state, equals=(["node-2"] * 2, None, {IP, "172.31.0.102"}))
+        assert ec2.holder("172.31.0.102") == 2
         await client.delete(EGRESSES.path("web"))
         await eventually(lambda: ec2.holder(IP) is None, "the address is released")

@@ -322,6 +322,7 @@ async def test_an_agent_changes_only_its_own_assignments_of_an_egress(nodes: Nod
             (status((b, "one"), (a, "two")), "in that order"),
             (status((a, "two"), (b, ""), ("192.0.2.99", "one")), "in that order"),
             (status((a, "two"), (b, "one")) | {"allocatedIPs": [b]}, "allocatedIPs"),
+            (status((a, "two"), (b, "one")) | {"cloudRefusedIPs": [a]}, "cloudRefusedIPs"),
         )
     await kube.patch(EGRESSES.path("lists"), {"spec": {"egressIPs": None, "egressIP": a}})
     await check(

@@ -33,6 +33,7 @@ for _version in ("v1beta1", "v1alpha2"):
         SCHEMAS["Egress", _version]["properties"][key]["properties"] for key in ("spec", "status")
     )
     del _SPEC["destinations"], _SPEC["strictEnforcement"], _STATUS["assignments"], _STATUS["allocatedIPs"]
+    del _STATUS["cloudRefusedIPs"]
 
 
 @pytest.mark.parametrize(("kind", "version"), SCHEMAS)

@@ -86,17 +86,21 @@ def decide(
 
     # Unmarked packets are tunneled to the Egress IP. If it is local but marks have run out, they are dropped,
     # which is safer than using the Node IP.
-    def usable(egress: Egress) -> UsableIP:
-        ip = addresses[egress.key]
-        holder = node if ip in marks else egress.holder
-        ready = ip in marks if holder == node else holder in alive
-        nearby = ready and node in zones and zones.get(holder) == zones[node]
-        return UsableIP(egress.key, ip, marks.get(ip, 0), ready or egress.key in places, ready, nearby)
-
     selecting = [egress for egress in by_age if groups.get(egress.name)]
-    router = Router(
-        selecting, {each.key: usable(each) for each in selecting if each.key in addresses}, number_of
-    )
+    usable = {}
+    for egress in selecting:
+        ip = addresses.get(egress.key)
+        holder = node if ip in marks else egress.holder
+        if ip is None or (egress.strict and not egress.pool and not holder):
+            continue
+        held = ip in marks if holder == node else holder in alive
+        ready = held and egress.text not in (egress.status.cloud_refused_ips or ())
+        nearby = ready and node in zones and zones.get(holder) == zones[node]
+        usable[egress.key] = UsableIP(
+            egress.key, ip, marks.get(ip, 0), held or egress.key in places, ready, nearby
+        )
+
+    router = Router(selecting, usable, number_of)
     decision.tables = router.tables(groups, before)
     decision.chosen = {
         way: name for way, table in decision.tables.items() if (name := table.get(EVERYWHERE[way[1]]))

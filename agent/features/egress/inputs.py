@@ -43,6 +43,7 @@ class Egress(msgspec.Struct, frozen=True, gc=False):
     listed: tuple[Address, ...] = ()  # all addresses, if the spec has them in lists
     destinations: tuple[Destination, ...] = ALL_DESTINATIONS
     strict: bool = False
+    is_basic: bool = True  # see ``EgressSpec.is_basic``
 
     @property
     def ip(self) -> IPAddress | None:
@@ -63,19 +64,15 @@ class Egress(msgspec.Struct, frozen=True, gc=False):
         """Sort key: oldest first, then by name."""
         return self.created, self.name
 
-    @property
-    def is_basic(self) -> bool:
-        """Whether the Egress uses only the fields that Antrea v2.7 implements."""
-        return not self.listed and not self.strict and self.destinations is ALL_DESTINATIONS
-
 
 def by_address(egresses: Iterable[Egress]) -> dict[str, Egress]:
     """Return one Egress for each address, by key. Addresses are placed, moved and reported one by one."""
     found = {}
     for egress in egresses:
         found[egress.key] = egress
-        for ip, pool in egress.listed:
-            each = msgspec.structs.replace(egress, text=ip, pool=pool)
+        for address in egress.listed:
+            text = "" if egress.status.is_refused(address) else address.ip
+            each = msgspec.structs.replace(egress, text=text, pool=address.pool)
             found[each.key] = each
     return found
 
@@ -97,18 +94,20 @@ def read_egress(raw: bytes | msgspec.Raw) -> Egress:
     for ip, _ in spec.addresses:
         if ip:
             _parse_ip(ip)
-    addresses = tuple(Address("", each.pool) if status.is_refused(each) else each for each in spec.addresses)
+    first = spec.addresses[0]
     return Egress(
         metadata.name,
         metadata.uid,
         metadata.resource_version,
         metadata.creation_timestamp,
-        *addresses[0],
+        "" if status.is_refused(first) else first.ip,
+        first.pool,
         bandwidth,
         status,
-        addresses if spec.has_lists else (),
+        spec.addresses if spec.has_lists else (),
         parse_destinations(spec),
         spec.strict_enforcement,
+        spec.is_basic,
     )
 
 

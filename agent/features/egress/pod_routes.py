@@ -29,7 +29,7 @@ class UsableIP(NamedTuple):
     ip: IPAddress
     mark: int  # 0 if it is on another Node
     located: bool  # a live Node has it, or is about to take it
-    ready: bool  # a live Node has it
+    ready: bool  # a live Node has it, and the cloud has not refused it
     nearby: bool  # that Node is in this Node's zone
 
 
@@ -50,11 +50,12 @@ class Router:
         self._candidates: dict[tuple[str, int], Candidate] = {}
         self._choices: dict[tuple[str, int], tuple[Choice, ...]] = {}
         for name, egress in self._egresses.items():
+            unallocated = not any(each.text for each in addresses[name])
             for version in EVERYWHERE:
                 keys = [each.key for each in addresses[name] if (ip := each.ip) and ip.version == version]
                 ips = [usable[key] for key in keys if key in usable]
                 self._candidates[name, version] = Candidate(
-                    name, egress.destinations, egress.strict, bool(keys), bool(ips)
+                    name, egress.destinations, egress.strict, bool(keys) or unallocated, bool(ips)
                 )
                 if ips:
                     self._choices[name, version] = _choices(ips, number_of if egress.listed else lambda _: 0)

@@ -73,13 +73,16 @@ class Report:
         """Apply this report. Return the first assigned address, all assignments, and IPAssigned."""
         if not self.listed:
             return Assignment(self.ip, self.node), (), self.condition
-        entries = tuple(
-            Assignment(ip, self.node, self.problem) if ip == self.wanted else status.assignment(ip)
-            for ip, _ in self.listed
-            if ip
-        )
+        entries = tuple(self._entry(address, status) for address in self.listed if address.ip)
         first = next((each for each in entries if each.egress_node), Assignment())
         return first, entries, _summary(entries, len(self.listed)) if entries else self.condition
+
+    def _entry(self, address: Address, status: EgressStatus) -> Assignment:
+        if status.is_refused(address):
+            return Assignment(address.ip, message="it is not allocated; see the IPAllocated condition")
+        if address.ip == self.wanted:
+            return Assignment(address.ip, self.node, self.problem)
+        return status.assignment(address.ip)
 
     def is_in(self, status: EgressStatus) -> bool:
         """Return whether ``status`` already matches this report, ignoring timestamps."""

@@ -99,6 +99,8 @@ def _through_egress(
     found = PossibleSourceIPs({}, masqueraded=False, untranslated=False, stranded="" if working else winner)
     if not working and egresses[winner].spec.strict_enforcement:
         return found._replace(dropped=True)
+    refused = set(map(ip_address, (egresses[winner].status or EgressStatus()).cloud_refused_ips or ()))
+    working = [ip for ip in working if ip not in refused]
     first, *others = [ip for ip in working if in_zone(nodes[ip])] or working or list(nodes)
     # Only the agent knows whether the Pod has kept a newer Egress.
     kept = {each.name: ip for each in claims if each.sticky for ip in usable[each.name]}

@@ -11,6 +11,7 @@ import msgspec
 
 from apis.antrea.packetpath import PacketPath, of_agent
 from apis.kubernetes.core import Node
+from apis.labels import ZONE_LABEL
 from apiserver.resources import Object
 from client.errors import ApiError, ConnectionFailed
 from client.resources import AGENT_INFOS, Resource
@@ -58,7 +59,7 @@ def in_ranges(ip: IPAddress, cidrs: Iterable[str]) -> bool:
 
 
 def _zone(node: Node) -> str:
-    return (node.metadata.labels or {}).get("topology.kubernetes.io/zone", "")
+    return (node.metadata.labels or {}).get(ZONE_LABEL, "")
 
 
 class NodeView(NamedTuple):

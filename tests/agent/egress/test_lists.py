@@ -80,6 +80,15 @@ async def test_a_refused_address_is_not_used_but_the_others_are(world):
     await world.egress("e", LISTS, **PODS)
     await world.settle()
     assert (world.holders(A), preferred(world, "node1")) == ([], [B])
+    assert assignments(world) == [(A, "it is not allocated; see the IPAllocated condition"), (B, "node2")]
+
+
+@pytest.mark.parametrize("address", [{"externalIPPool": "missing"}, {"egressIP": B}])
+async def test_a_strict_egress_without_an_address_does_not_yield_to_a_newer_one(world, address):
+    await world.egress("strict", address | {"strictEnforcement": True}, **PODS)
+    await world.egress("e", {"egressIP": A, "externalIPPool": "a"}, age=1, **PODS)
+    await world.settle()
+    assert used(world, "203.0.113.1") == ("strict", "")
 
 
 async def test_addresses_without_a_pool_are_used_while_their_node_is_alive(world):

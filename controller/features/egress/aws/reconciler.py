@@ -101,7 +101,7 @@ class AWSReconciler:
         except (EC2Error, RecordsError) as error:
             unknown = Condition(CLOUD_IP_ASSIGNED, "Unknown", None, "CheckFailed", str(error))
             async for egress in paced(list(self._egresses.objects.values())):
-                await self._report(egress, unknown if _allocated(egress) else None)
+                await self._report(egress, unknown if _allocated(egress) else None, _refused_ips(egress))
             raise
         egresses = list(self._egresses.objects.values())
         self._retained = {each.metadata.uid: self._retained_ips(each) async for each in paced(egresses)}
@@ -139,7 +139,8 @@ class AWSReconciler:
                     results[address.ip] = condition(CLOUD_IP_ASSIGNED, False, problem.reason, str(problem))
                     if problem.reason == CAPACITY_EXCEEDED:
                         waiting.append(ip)
-            await self._report(egress, _summarize(egress, results) if results else None)
+            refused = [ip for ip, each in results.items() if each.status != "True" and egress.spec.has_lists]
+            await self._report(egress, _summarize(egress, results) if results else None, refused)
         if await self._make_room(waiting, targets):
             self._loop.trigger()
 
@@ -205,8 +206,11 @@ class AWSReconciler:
         self._loop.trigger_after(failure.retry_at - time.monotonic())
         return failure.error
 
-    async def _report(self, egress: Egress, desired: Condition | None) -> None:
-        if (status := updated_status(egress, CLOUD_IP_ASSIGNED, desired)) is not None:
+    async def _report(self, egress: Egress, result: Condition | None, refused: Sequence[str] = ()) -> None:
+        status = updated_status(egress, CLOUD_IP_ASSIGNED, result) or {}
+        if tuple(refused) != _refused_ips(egress):
+            status["cloudRefusedIPs"] = refused or None
+        if status:
             patch = {"metadata": {"resourceVersion": egress.metadata.resource_version}, "status": status}
             await self._patch(EGRESSES.path(egress.metadata.name, subresource="status"), patch)
 
@@ -225,6 +229,10 @@ class AWSReconciler:
         except ApiError as error:
             if error.status not in (404, 409):  # the watch will deliver the change
                 raise
+
+
+def _refused_ips(egress: Egress) -> tuple[str, ...]:
+    return (egress.status.cloud_refused_ips if egress.status else None) or ()
 
 
 def _allocated(egress: Egress) -> dict[IPAddress, Address]:
