@@ -12,6 +12,9 @@ source IP. "Silence" is the longest gap between replies, for Pods that are not o
 - **node comes back**: the IP returns to the node that the hash ring selects.
 - **planned move**: the pool stops selecting the node, while a Pod has 20,000 idle connections (5,000 TCP and
   15,000 UDP). Afterwards the server sends on each, and those on which nothing arrives count as lost.
+- **one of two Nodes**: an Egress has two IPs on two nodes, and one node's link goes down. A Pod on the third
+  opens a UDP connection every 5 ms, and "silence" lasts from the first that fails until all succeed again.
+- **one of two zones**: the same, but the lost IP's pool has no other node.
 """
 
 from __future__ import annotations
@@ -41,24 +44,29 @@ from lab import apply, pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
+from lab.probing import Probe, Prober, Stream
 from lab.supervisor import bgp
+from tests.e2e.handover import document, selecting
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
-from tests.support.waiting import wait_until
+from tests.support.waiting import eventually, wait_until
 
 LOST, KILLED, STOPPED, BACK = "node lost", "agent killed", "agent stopped", "node comes back"
 PLANNED = "planned move"
-ROWS = [LOST, KILLED, STOPPED, BACK, PLANNED]
+TWO_NODES, TWO_ZONES = "one of two Nodes", "one of two zones"
+ROWS = [LOST, KILLED, STOPPED, BACK, TWO_NODES, TWO_ZONES, PLANNED]
 BGP = "BGP with BFD"
 COLUMNS = ["what happens", "samples", "silence p50 ms", "longest ms", "seen as the node", "connections lost"]
 NODES = 3
 INTERVAL = 0.005  # seconds between a Pod's probes
+SERIES = 20  # consecutive connections that must succeed
 PATIENCE = 30.0
 AFTER = 1.0  # seconds of further probing after the IP has moved
 OBJECTION = timing.OBJECTION + 1  # a node that returns sooner gets a longer failure timeout next time
 RESTART = 4.0  # seconds allowed for an agent restart
 ADDRESS = "172.31.0.100"
+TWO_ADDRESSES = {"first": "172.31.0.101", "second": "172.31.0.102"}  # by pool
 API = "crd.antrea.io/v1beta1"
 OBJECTS = [
     {
@@ -133,6 +141,19 @@ class Asking:
         self._socket.close()
 
 
+async def _wait_for_sources(stream: Stream, addresses: set[str]) -> None:
+    """Wait until a series of new connections all succeed, with exactly these source IPs."""
+    since = time.monotonic()
+
+    def sources() -> set[str]:
+        finished = time.monotonic() - 2 * stream.timeout  # a failure is known only after its timeout
+        results = sorted((each.sent_at, each.answer) for each in stream.results(since))
+        answers = [answer.strip() for sent, answer in results if sent < finished]
+        return set(answers[-SERIES:]) if len(answers) >= SERIES else set()
+
+    await eventually(sources, equals=addresses, timeout=PATIENCE)
+
+
 class Bench:
     def __init__(self, lab: Lab, client: RestClient, running: Sequence[LabPod]) -> None:
         self._lab = lab
@@ -144,8 +165,8 @@ class Bench:
     def _agent(self) -> str:
         return f"{self.home}/antrea-agent"
 
-    async def owner(self) -> str:
-        egress: dict[str, Any] = msgspec.json.decode(await self._client.get(EGRESSES.path("egress")))
+    async def owner(self, name: str = "egress") -> str:
+        egress: dict[str, Any] = msgspec.json.decode(await self._client.get(EGRESSES.path(name)))
         return str((egress.get("status") or {}).get("egressNode", ""))
 
     async def until(self, condition: Callable[[str], bool]) -> str:
@@ -242,7 +263,51 @@ class Bench:
             await asyncio.to_thread(connections.open, self._lab, pod)
             return {**await self._repeat(one, rounds), "connections lost": max(lost)}
 
+    async def one_of_two(self, rounds: int, movable: bool) -> Mapping[str, Any]:
+        pod, survivor = (pod for pod in self._pods if pod.node != self.home)
+        assert pod.netns is not None
+        nodes = {"first": [self.home, survivor.node] if movable else [self.home], "second": [survivor.node]}
+        objects = [
+            document(
+                "ExternalIPPool", pool, {"ipRanges": [{"start": ip, "end": ip}], **selecting(*nodes[pool])}
+            )
+            for pool, ip in TWO_ADDRESSES.items()
+        ]
+        spec = {
+            "appliedTo": {"podSelector": {}},
+            "externalIPPools": list(TWO_ADDRESSES),
+            "destinations": [{"cidr": f"{OUTSIDE[4]}/32"}],  # overrules the other rows' Egress
+        }
+        objects.append(document("Egress", "two", spec))
+        probe, both = Probe(pod.key, pod.netns, OUTSIDE[4], 80, "UDP"), set(TWO_ADDRESSES.values())
+
+        async def one() -> Sample:
+            await eventually(partial(self.owner, "two"), equals=self.home, timeout=PATIENCE)
+            await asyncio.to_thread(self._wait_for_handover)
+            with Prober(self._lab.directory.probe_ports) as prober:
+                stream = prober.stream(probe, common.size(1 / INTERVAL, smoke=20), 0.5, repeat=False)
+                await _wait_for_sources(stream, both)
+                began = time.monotonic()
+                await asyncio.to_thread(self._cable, "down")
+                await _wait_for_sources(stream, both if movable else {TWO_ADDRESSES["second"]})
+                results = stream.results(began)
+            await common.pause(OBJECTION)
+            await asyncio.to_thread(self._cable, "up")
+            failed = [each.sent_at for each in results if not each.allowed] or [began]
+            strange = sum(each.answer.strip() not in both for each in results if each.allowed)
+            return [1000 * (max(failed) - min(failed) + stream.interval)], strange
+
+        await apply.apply_all(self._client, objects)
+        row = await self._repeat(one, rounds)
+        for each in reversed(objects):
+            await apply.Applier(self._client).delete(each)
+        with Prober(self._lab.directory.probe_ports) as prober:
+            await _wait_for_sources(prober.stream(probe, SERIES, 0.5), {ADDRESS})
+        return {**row, "connections lost": None}
+
     async def measure(self, row: str, rounds: int) -> Mapping[str, Any]:
+        if row in (TWO_NODES, TWO_ZONES):
+            return await self.one_of_two(rounds, movable=row == TWO_NODES)
         if row == PLANNED:
             return await self.planned(rounds)
         one = {

@@ -2,21 +2,27 @@
 
 Observes one agent in a two-node lab. CPU time includes its child processes and depends less on the machine's
 load than wall time does. Memory is read after each row.
+
+The Egress rows add two nodes, because a node holds at most 255 Egress IPs. Each Egress has its own IP and
+destination, and selects one of the agent's Pods. They give medians for one change: "mods" counts the
+modifications that vswitchd receives, and "ms" lasts from the API request to the first. The CPU time includes
+a second of waiting for more.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
+import statistics
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from benchmarks import common
-from benchmarks.node import MANY, NODE, NodeBench, tail
+from benchmarks.node import MANY, MODS, NODE, NodeBench, tail
 from benchmarks.realization import SPACE, TARGETS, policy
-from client.resources import PODS
+from client.resources import EGRESSES, EXTERNAL_IP_POOLS, PODS
 from lab import apply, pods
 from tests.support.lab import lab_of_checkout
 
@@ -26,14 +32,31 @@ IDLE = "idle, each second"
 LABELS = "a pod's labels change"
 POLICIES = "3,000 policies arrive"
 RESTART = "restart with their 15,000 flows"
-ROWS = (START, IDLE, LABELS, POLICIES, RESTART)
-COLUMNS = ("row", "CPU ms", "MB")
+EGRESS_EDITED = "1,000 Egresses: one gets another destination"
+EGRESS_ADDED = "1,000 Egresses: one is added"
+ROWS = (START, IDLE, LABELS, POLICIES, RESTART, EGRESS_EDITED, EGRESS_ADDED)
+COLUMNS = ("row", "CPU ms", "MB", "ms", "mods", "most mods")
 IDLE_SECONDS = 30
 PATIENCE = 600.0
 
 
+def _egress(number: int) -> apply.Document:
+    labels = {"app": f"target-{number % common.size(TARGETS, smoke=1)}"}
+    return {
+        "apiVersion": EGRESSES.api_version,
+        "kind": "Egress",
+        "metadata": {"name": f"egress-{number}"},
+        "spec": {"appliedTo": {"podSelector": {"matchLabels": labels}}, "externalIPPool": "pool"}
+        | _destination(number),
+    }
+
+
+def _destination(number: int) -> apply.Document:
+    return {"destinations": [{"cidr": f"198.18.{number // 256}.{number % 256}/32"}]}
+
+
 class Footprint(NodeBench):
-    has_pods = has_policies = False
+    has_pods = has_policies = has_egresses = False
 
     def cpu(self) -> float:
         """Return the CPU ms that the agent has used since it started."""
@@ -42,6 +65,8 @@ class Footprint(NodeBench):
 
     async def measure(self, row: str, repeat: int) -> common.Row:
         async with common.waiting_for(f"the row {row!r}", PATIENCE):
+            if row in (EGRESS_EDITED, EGRESS_ADDED):
+                return await self.change_egresses(row, repeat) | self.memory(AGENT)
             if row == IDLE:
                 spent = await self.idle(common.size(IDLE_SECONDS, smoke=0.1))
             elif row == LABELS:
@@ -101,6 +126,52 @@ class Footprint(NodeBench):
             pass
         return self.cpu() - before
 
+    async def add_egresses(self, count: int) -> None:
+        self.has_egresses = True
+        await self.add_pods()
+        for number in range(len(self.lab.directory.nodes()), count // 255 + 1):
+            await asyncio.to_thread(self.lab.add_node, f"node-{number + 1}")
+        pool = {
+            "apiVersion": EXTERNAL_IP_POOLS.api_version,
+            "kind": "ExternalIPPool",
+            "metadata": {"name": "pool"},
+            "spec": {"ipRanges": [{"cidr": "172.31.200.0/22"}], "nodeSelector": {}},
+        }
+        await apply.apply_all(self.client, [pool, *map(_egress, range(count))])
+        while (await self.client.get(EGRESSES.path())).count(b'"egressNode":"node-') < count:
+            await asyncio.sleep(1)
+        await common.pause(35)  # new IPs are announced for half a minute
+        await self.until_quiet()
+        await self.log_mods()
+
+    async def change_egresses(self, row: str, repeat: int) -> common.Row:
+        count, samples = common.size(1000, smoke=2), []
+        if not self.has_egresses:
+            await self.add_egresses(count)
+        for number in range(count, count + repeat):
+            if row == EGRESS_ADDED:
+                samples.append(await self._sample(self.client.create(EGRESSES.path(), _egress(number))))
+                await self._sample(self.client.delete(EGRESSES.path(f"egress-{number}")))
+            else:
+                path, spec = EGRESSES.path(f"egress-{number % count}"), _destination(number + repeat)
+                samples.append(await self._sample(self.client.patch(path, {"spec": spec})))
+        medians = {column: statistics.median_high(each[column] for each in samples) for column in samples[0]}
+        return medians | {"most mods": max(each["mods"] for each in samples)}
+
+    async def _sample(self, request: Awaitable[object]) -> common.Row:
+        log = self.node.log / "ovs-vswitchd.log"
+        offset, before, began = log.stat().st_size, self.cpu(), time.monotonic()
+
+        def mods() -> int:
+            return len(MODS.findall(tail(log, offset).decode(errors="replace")))
+
+        await request
+        while not mods():
+            await asyncio.sleep(0.002)
+        elapsed = time.monotonic() - began
+        await common.pause(1)
+        return {"CPU ms": self.cpu() - before, "ms": 1000 * elapsed, "mods": mods()}
+
 
 @asynccontextmanager
 async def running(progress: common.Progress) -> AsyncIterator[Footprint]:
@@ -116,7 +187,7 @@ async def running(progress: common.Progress) -> AsyncIterator[Footprint]:
 
 def main() -> None:
     parser = common.parser("What an agent costs its node.", ROWS)
-    parser.add_argument("--repeat", type=int, default=50, help="times that a label comes and goes")
+    parser.add_argument("--repeat", type=int, default=50, help="times that a label or an Egress changes")
     arguments = parser.parse_args()
     rows = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
     common.finish(f"An agent's footprint; {common.conditions()}", COLUMNS, rows, arguments)

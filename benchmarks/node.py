@@ -133,9 +133,13 @@ class NodeBench:
                     last, since = now, time.monotonic()
         return last
 
-    async def restart(self) -> None:
+    async def log_mods(self) -> None:
+        """Make vswitchd log the messages that ``MODS`` matches."""
         for command in (["vlog/disable-rate-limit", "vconn"], ["vlog/set", "vconn:console:dbg"]):
             await asyncio.to_thread(self.lab.run_on_node, NODE, ["ovs-appctl", *command])
+
+    async def restart(self) -> None:
+        await self.log_mods()
         switch_log, agent_log = self.node.log / "ovs-vswitchd.log", self.node.log / "antrea-agent.log"
         flows = await self.until_quiet()
         seconds, mods = [], 0
