@@ -13,8 +13,10 @@ import pytest
 import yaml
 
 from lab import apply
+from lab.handle import Lab
 from lab.pods import pod
 from tests.docs.pages import code
+from tests.e2e.egress_lists import ListedEgress
 from tests.e2e.test_restarts import kill_and_wait
 from tests.e2e.upgrades import AGENT, CONTROLLER, Cluster, released_cluster
 from tests.support import release
@@ -46,6 +48,28 @@ async def upgrade_and_roll_back_aggregator(cluster: Cluster) -> None:
         before = await eventually(stored_flows, "flows are stored", ignoring=API_ERRORS)
         await cluster.restart("flow-aggregator", released)
         assert await eventually(stored_flows, "the aggregator answers", ignoring=API_ERRORS) >= before
+
+
+def assert_old_agent_ignores_new_egress_fields(lab: Lab) -> None:
+    """node-1 has the current agent and pool "a". node-2 has the agent of 0.2.0 and pool "b"."""
+    pid = lab.process(f"node-2/{AGENT}")["pid"]
+    with ListedEgress(lab, "mixed", ["172.31.0.160"], ["172.31.0.170"]) as egress:
+        egress.prepare()
+        egress.ips |= {"1": ["172.31.0.1"], "2": ["172.31.0.2"]}  # the Nodes' addresses
+
+        egress.add("mixed", **egress.lists("ba"), strictEnforcement=True)
+        egress.wait_for_status(a="node-1", b=None)
+        egress.wait_until_seen_as("a", "2")
+
+        single = {"egressIPs": None, "externalIPPools": None, "externalIPPool": "mixed-b"}
+        egress.patch("mixed", **single, egressIP="172.31.0.170", destinations=[{"cidr": "192.0.2.0/24"}])
+        egress.wait_until_seen_as("1", "b")
+
+        egress.patch("mixed", destinations=None)
+        egress.wait_until_seen_as("b", "b")
+        egress.place("b", "none")
+        egress.wait_until_seen_as("", "2")
+    assert lab.process(f"node-2/{AGENT}")["pid"] == pid
 
 
 @needs(release.FIRST)
@@ -83,3 +107,5 @@ async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_
         await upgrade_and_roll_back_aggregator(cluster)
         await there_and_back(cluster, CONTROLLER, AGENT)
         assert await allocations() == [allocation]
+        await cluster.upgrade_first_node()
+        await asyncio.to_thread(assert_old_agent_ignores_new_egress_fields, cluster.lab)

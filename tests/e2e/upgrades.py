@@ -23,7 +23,7 @@ from agent.features.egress.marks import Marks
 from agent.features.egress.ring import Ring
 from client.resources import TIERS
 from client.rest import RestClient
-from lab import apply, upgrade
+from lab import apply, bootstrap, upgrade
 from lab.addressing import OUTSIDE
 from lab.errors import LabError
 from lab.handle import SUPERVISOR_TIMEOUT, Lab
@@ -180,6 +180,14 @@ class Cluster:
         documents = apply.read(map(Path, paths))
         await upgrade.remove_obsolete_webhooks(self.client, documents)
         await apply.apply_all(self.client, documents)
+
+    async def upgrade_first_node(self) -> None:
+        """After a rollback, upgrade the manifests, the controller and the agent of node-1."""
+        await apply.apply_all(self.client, apply.read(bootstrap.MANIFESTS))
+        for process in (CONTROLLER, f"node-1/{AGENT}"):
+            await self.restart(process, released=False)
+        await self._start_pods()
+        await _wait_for_controller(self.client)
 
     async def restart(self, process: str, released: bool) -> None:
         home = self._installation.commands.parent if released else sys.prefix
