@@ -20,6 +20,7 @@ from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.nodes.topology import SWITCHES
+from tests.e2e import routedegress
 from tests.e2e.policysets import Generator
 from tests.e2e.requests import run
 from tests.e2e.runner import Arena, arena_of
@@ -66,13 +67,15 @@ async def arena(lab: Lab) -> AsyncIterator[Arena]:
         yield made
 
 
-def configure(lab: Lab, mode: str, no_snat: bool = False) -> None:
+def configure(lab: Lab, mode: str, no_snat: bool = False, egress: bool = True) -> None:
     """Returns when every node is as the mode wants it."""
-    start_agents(lab, trafficEncapMode=mode, noSNAT=no_snat)
+    gates = yaml.safe_load(lab.directory.node("node-1").agent_config.read_text()).get("featureGates", {})
+    changed = {} if gates.get("Egress", True) == egress else {"featureGates": gates | {"Egress": egress}}
+    start_agents(lab, trafficEncapMode=mode, noSNAT=no_snat, **changed)
     for node in NODES:
         wait_until(
             lambda node=node: (routes(lab, node), tunnel_traces(lab, node)),
-            equals=wanted(mode, node),
+            equals=wanted(mode, node, egress),
             timeout=20,
         )
 
@@ -89,7 +92,7 @@ def start_agents(lab: Lab, **wanted: Any) -> None:
             kill_and_wait(lab, f"{node}/antrea-agent")
 
 
-def wanted(mode: str, node: str) -> tuple[dict[str, str], bool]:
+def wanted(mode: str, node: str, egress: bool = True) -> tuple[dict[str, str], bool]:
     """The agent's routes to other nodes' pods, by device, and whether there is a trace of a tunnel."""
     found = {}
     for peer in NODES:
@@ -100,7 +103,7 @@ def wanted(mode: str, node: str) -> tuple[dict[str, str], bool]:
         found |= {f"10.10.{number}.0/24": device, f"fd00:10:10:{number}::/64": device}
         if device == "antrea-gw0":
             found[f"fd00:10:10:{number}::1"] = device
-    return found, mode != "noEncap"
+    return found, mode != "noEncap" or egress
 
 
 def routes(lab: Lab, node: str) -> dict[str, str]:
@@ -240,6 +243,16 @@ async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
         elif mode == "noEncap":
             await settled_mods(lab, "node-1")
             before[mode] = flows(lab, "node-1")
+
+
+def test_egress_in_no_encap_serves_old_and_new_pods_and_moves(lab: Lab) -> None:
+    configure(lab, "noEncap", no_snat=True, egress=False)
+    routedegress.check_egress(lab, lambda: configure(lab, "noEncap", no_snat=True))
+
+
+def test_no_encap_node_without_a_tunnel_runs_and_leaves_egresses_to_others(lab: Lab) -> None:
+    configure(lab, "noEncap", no_snat=True)
+    routedegress.check_node_without_tunnel(lab, "UDP port 6081 is in use")
 
 
 def test_status_names_the_mtu_for_a_narrow_router_and_running_pods_follow_it(arena: Arena) -> None:

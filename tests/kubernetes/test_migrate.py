@@ -206,6 +206,17 @@ def test_pool_is_not_changed_while_one_of_its_nodes_is_unreachable(cluster: Clus
     assert pools.in_use()[0].allowed == {"c"}
 
 
+def test_no_encap_rollback_does_not_wait_for_upstream_to_take_egresses(cluster: Cluster, kube: Kube) -> None:
+    for name in "ab":
+        add_node(kube, name)
+    kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "moved"}}})
+    cluster.kubectl("apply", "-f", "-", input=POOL + EGRESS.format("a", "172.30.0.101"))
+    kube.patch(f"{EGRESSES.path('a')}/status", {"status": {"egressNode": "a"}})
+    pools = EgressPools(kube, Nodes(kube), lambda *_: None, print, upstream_assigns=False)
+    pools.vacate(["a"], forward=False)
+    assert pools.in_use()[0].allowed == {"b"}
+
+
 def test_status_names_a_pool_while_it_selects_no_node(cluster: Cluster, kube: Kube) -> None:
     for name in "ab":
         add_node(kube, name)

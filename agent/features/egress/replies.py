@@ -54,6 +54,11 @@ def chains(node: NodeConfig) -> str:
         f"{'ip' if cidr.version == 4 else 'ip6'} saddr != {cidr} ct mark set ct mark or {MARK:#x} {mark}\n"
         for cidr in node.pod_cidrs
     )
+    # A handover marks all connections that it imports, including those of this Node's Pods.
+    replies = "".join(
+        f"    {marked} ct direction reply {'ip' if cidr.version == 4 else 'ip6'} daddr != {cidr} {mark}\n"
+        for cidr in node.pod_cidrs
+    )
     # For Pods whose routes the agent cannot limit, such as those with a network stack of their own.
     clamps = "".join(
         f"    {marked} meta nfproto ipv{version} tcp flags & syn != 0 "
@@ -68,8 +73,7 @@ def chains(node: NodeConfig) -> str:
   chain mark_replies {{
     type filter hook prerouting priority 100; policy accept;
     {marked} ct direction original {unmark}
-    {marked} ct direction reply {mark}
-  }}
+{replies}  }}
   chain unmark_replies {{
     type filter hook forward priority mangle; policy accept;
     {marked} {unmark}

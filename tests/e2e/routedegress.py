@@ -1,0 +1,119 @@
+"""Checks of Egress with noEncap, for both datapaths.
+
+They need a dual-stack lab in which Nodes 1 and 3 share a subnet, and Node 2 is behind a router.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from client.resources import EGRESSES
+from lab import pods
+from lab.addressing import OUTSIDE
+from lab.handle import Lab
+from lab.inventory import LabPod
+from lab.nodes import netns
+from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, is_readable
+from tests.e2e.requests import run
+from tests.support.podnet import inside
+from tests.support.waiting import wait_until
+
+MTU, TUNNEL_MTU = 1600, 1530
+_IP_MTU = 14
+
+
+def route_mtu(pod: LabPod) -> int:
+    with inside(pod.netns), socket.socket(socket.AF_INET, UDP) as sock:
+        sock.connect((OUTSIDE[4], 9))
+        return sock.getsockopt(socket.IPPROTO_IP, _IP_MTU)
+
+
+def send_stream(sender: socket.socket, receiver: socket.socket) -> None:
+    data = os.urandom(300_000)
+    for end in (sender, receiver):
+        end.settimeout(TIMEOUT)
+    with ThreadPoolExecutor() as pool, receiver.makefile("rb") as stream:
+        pool.submit(sender.sendall, data)
+        assert stream.read(len(data)) == data
+
+
+def send_datagrams(sender: socket.socket, receiver: socket.socket) -> None:
+    """Send one that fills the interface's MTU, and a larger one. The server may have to learn the MTU."""
+
+    def arrives(data: bytes) -> bool:
+        with suppress(OSError):  # the ICMP error for the previous attempt
+            sender.send(data)
+        while is_readable(receiver):
+            if receiver.recv(8000) == data:
+                return True
+        return False
+
+    for size in (MTU - (28 if sender.family == socket.AF_INET else 48), 4000):
+        wait_until(lambda size=size: arrives(os.urandom(size)), lambda: sender, timeout=30)
+
+
+def transfer(egress: MovingEgress, kind: int) -> None:
+    send = send_stream if kind == TCP else send_datagrams
+    for pod, server in egress.connect(kind):
+        send(pod, server)
+        send(server, pod)
+        # The server is also the lab's router, and would apply an MTU that it has learned to tunnel packets.
+        for version in (4, 6):
+            run(str(netns.path_of(egress.lab.directory.control_netns)), f"ip -{version} route flush cache")
+
+
+def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
+    """The agents start without Egress, and so without a tunnel, until ``enable`` is called."""
+    with MovingEgress(lab, "routed", ["172.31.0.150", "fd00:31::150"]) as egress:
+        keys = {f"default/old-{node}": node for node in ("node-2", "node-3")}
+        egress.apply([pods.pod(key, {"app": egress.name}, node=node) for key, node in keys.items()])
+        old = egress.call(lambda client: lab.wait_pods_ready(client, list(keys), TIMEOUT))
+        assert {route_mtu(pod) for pod in old} == {MTU}
+        enable()
+        egress.create("node-1")
+        egress.pods += old
+        assert {route_mtu(pod) for pod in egress.pods} == {TUNNEL_MTU}
+        transfer(egress, TCP)
+        transfer(egress, UDP)
+        with egress.connections_survive():
+            egress.move_to("node-3")
+
+        # TCP also works for a Pod whose routes have no limit.
+        egress.pods = [pod for pod in old if pod.node == "node-2"]
+        for gateway in ("10.10.2.1", "fd00:10:10:2::1"):
+            run(egress.pods[0].netns, f"ip route replace default via {gateway}")
+        assert route_mtu(egress.pods[0]) == MTU
+        transfer(egress, TCP)
+
+
+def check_node_without_tunnel(lab: Lab, reason: str) -> None:
+    """Another program has the tunnel's port on Node 3 when its agent starts."""
+    agent = "node-3/antrea-agent"
+    with MovingEgress(lab, "untunneled", ["172.31.0.151"]) as egress:
+
+        def status() -> str:
+            return str(egress.call(lambda client: client.get(EGRESSES.path(egress.egresses[0]))))
+
+        egress.create("node-3")
+        lab.stop_process(agent)
+        lab.run_on_node("node-3", ["ovs-vsctl", "del-port", "antrea-tun0"], TIMEOUT)
+        with inside(lab.node_netns("node-3")):
+            other = socket.socket(socket.AF_INET, UDP)
+        with other:
+            wait_until(lambda: other.bind(("", 6081)) is None, ignoring=(OSError,), timeout=30)
+            lab.start_process(agent)
+            wait_until(lambda: reason in status(), status, timeout=120)
+            egress.apply([pods.pod("default/late", {}, node="node-3")])
+            (late,) = egress.call(lambda client: lab.wait_pods_ready(client, ["default/late"], TIMEOUT))
+            assert route_mtu(late) == MTU
+            with inside(late.netns):
+                socket.create_connection((egress.pods[1].ip(4), 80), TIMEOUT).close()
+            egress.select("node-1", "node-3")
+            egress.wait_at("node-1")
+        lab.stop_process(agent)
+        lab.start_process(agent)
+        egress.move_to("node-3")

@@ -1,0 +1,31 @@
+"""Egress with noEncap, through the kernel's tunnels."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.e2e import routedegress
+from tests.kernel.encrypted import Cluster
+from tests.support.lab import running_lab
+
+pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(900)]
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with running_lab("routed", nodes=3, family="dual", datapath="kernel", traffic_mode="noEncap") as lab:
+        made = Cluster(lab)
+        made.underlay.socket.close()
+        yield made
+
+
+def test_egress_serves_old_and_new_pods_and_moves(cluster: Cluster) -> None:
+    cluster.configure(featureGates={"Egress": False})
+    assert routedegress.route_mtu(cluster.a) == routedegress.MTU
+    routedegress.check_egress(cluster.lab, cluster.configure)
+
+
+def test_node_without_a_tunnel_runs_and_leaves_egresses_to_others(cluster: Cluster) -> None:
+    routedegress.check_node_without_tunnel(cluster.lab, "Open vSwitch cannot open the port antrea-tun0")
