@@ -11,12 +11,13 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from client.resources import EGRESSES
+from client.resources import EGRESSES, GROUP_EVENTS
 from lab import pods
 from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
+from tests.e2e.egress_lists import LOST, sources
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, is_readable
 from tests.e2e.requests import run
 from tests.support.podnet import inside
@@ -90,6 +91,24 @@ def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
         transfer(egress, TCP)
 
 
+def _check_strict_drop(egress: MovingEgress) -> None:
+    pod, path = next(pod for pod in egress.pods if pod.node == "node-3"), EGRESSES.path(egress.egresses[0])
+
+    def is_dropped() -> bool:
+        return sources(pod, OUTSIDE.values()) == {LOST}
+
+    wait_until(lambda: not is_dropped(), timeout=TIMEOUT)
+    egress.call(lambda client: client.patch(path, {"spec": {"strictEnforcement": True}}))
+    wait_until(is_dropped, timeout=TIMEOUT)
+    warning = "The Egress drops the traffic of Pods on Node node-3"
+    wait_until(lambda: warning in str(egress.get(GROUP_EVENTS.path())), timeout=TIMEOUT)
+    with inside(pod.netns):
+        socket.create_connection((egress.pods[1].ip(4), 80), TIMEOUT).close()
+    blocks = [{"cidr": "0.0.0.0/0", "except": [f"{OUTSIDE[4]}/32"]}]
+    egress.call(lambda client: client.patch(path, {"spec": {"destinations": blocks}}))
+    wait_until(lambda: LOST not in sources(pod, OUTSIDE.values()), timeout=TIMEOUT)
+
+
 def check_node_without_tunnel(lab: Lab, reason: str) -> None:
     """Another program has the tunnel's port on Node 3 when its agent starts."""
     agent = "node-3/antrea-agent"
@@ -114,6 +133,7 @@ def check_node_without_tunnel(lab: Lab, reason: str) -> None:
                 socket.create_connection((egress.pods[1].ip(4), 80), TIMEOUT).close()
             egress.select("node-1", "node-3")
             egress.wait_at("node-1")
+            _check_strict_drop(egress)
         lab.stop_process(agent)
         lab.start_process(agent)
         egress.move_to("node-3")

@@ -16,6 +16,7 @@ from agent.config import Settings
 from agent.core.api.handlers import Handler as Answer
 from agent.core.interfaces import InterfaceStore
 from agent.core.services.watches import ServiceWatches
+from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress import views
 from agent.features.egress.controller import EgressController
 from agent.features.egress.exceptions import ExceptCIDRs
@@ -39,6 +40,7 @@ from agent.features.egress.services import (
     with_external_ip,
 )
 from agent.features.egress.status import Reporter
+from agent.features.egress.strict_drops import StrictDrops
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
 from agent.features.egress.unsupported import UnsupportedMode
 from agent.host import nft
@@ -95,8 +97,12 @@ class ExternalIPs:
         handover: Handover | None = None,
         local_addresses: LocalAddresses | None = None,
         host_problem: str = "",
+        programmer: FlowProgrammer | None = None,
     ) -> None:
-        """Create the controllers and their watches. ``datapath`` is None if Egress is disabled."""
+        """Create the controllers and their watches. ``datapath`` is None if Egress is disabled.
+
+        With a ``host_problem``, ``programmer`` gets the flows that drop the traffic of strict Egresses.
+        """
         self._settings = settings
         self._kube = kube
         self._nodes = nodes
@@ -119,15 +125,19 @@ class ExternalIPs:
         self._unsupported: UnsupportedMode | None = None
         self._egresses: Table[Egress] = Table("Egress", read_egress)
         self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
+        exceptions = ExceptCIDRs(
+            settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses
+        )
+        self._drops: StrictDrops | None = None
+        if host_problem and programmer is not None:
+            self._drops = StrictDrops(programmer, self._egresses, exceptions, groups, interfaces)
         if datapath is not None:
             self._refusals = UnassignableIPReporter(kube, node, lambda: pools.refused, datapath.addresses)
             self.egress = EgressController(
                 node,
                 self._egresses,
                 pools,
-                ExceptCIDRs(
-                    settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses
-                ),
+                exceptions,
                 groups,
                 interfaces,
                 datapath,
@@ -142,7 +152,7 @@ class ExternalIPs:
             )
         elif settings.gates.enabled("Egress") and (host_problem or not settings.egress):
             self._unsupported = UnsupportedMode(
-                settings, self._egresses, pools, self._reporter, kube, host_problem
+                settings, self._egresses, pools, self._reporter, kube, host_problem, groups
             )
         self.services: ServiceController | None = None
         if settings.gates.enabled("ServiceExternalIP"):
@@ -155,6 +165,8 @@ class ExternalIPs:
 
         Return whether the Pod may start.
         """
+        if self._drops is not None:
+            await self._drops.install()
         if self.egress is None or await self.egress.caught_up(PATIENCE):
             return True
         if self.egress.may_be_strict(pod_uid):
@@ -184,11 +196,13 @@ class ExternalIPs:
         """Block selected Pods' external traffic on an empty switch until their Egresses are known."""
         if self.egress is not None:
             self.egress.hold_back()
+        elif self._drops is not None:
+            self._drops.declare()
 
     async def known(self) -> None:
         """Wait until all Egress flows have been declared."""
-        if self.egress is not None:
-            await self.egress.synced.wait()
+        if (controller := self.egress or self._drops) is not None:
+            await controller.synced.wait()
 
     def start(self, supervisor: Supervisor) -> None:
         """Start the tasks once OVS is connected. At shutdown, gossip runs until ``_leave`` has finished."""
@@ -215,6 +229,8 @@ class ExternalIPs:
         if self.egress is not None:
             own.start("earlier-egress-marks", self._remove_earlier, OnCrash.REPORT)
             own.start("refused-egress-ips", self._refusals.run)
+        if self._drops is not None:
+            own.start("egress-drops", self._drops.loop.run)
         if self._handover is not None:
             own.start("egress-standby", self._handover.run)
         if self.services is not None:

@@ -76,6 +76,7 @@ class Egress(Feature, EgressProvider):
             handover=handover,
             local_addresses=agent.local_addresses,
             host_problem=node.egress_problem,
+            programmer=agent.switch.programmer,
         )
         if self.ips.egress is not None:
             concern.on_change = self.ips.egress.resync_host
@@ -83,7 +84,8 @@ class Egress(Feature, EgressProvider):
             self.local_ips = self.ips.egress.local_ips
         # With encryption, Egress depends on a feature that starts later.
         # After upstream's agent, the kernel's cached flows still set marks that stand for other Egress IPs.
-        self.starts_early = datapath is not None and datapath.carry is None and not agent.first_start
+        is_independent = datapath.carry is None if datapath is not None else bool(node.egress_problem)
+        self.starts_early = is_independent and not agent.first_start
         self.egresses = self.ips.egress
         self.api_handlers = self.ips.answers
 

@@ -213,7 +213,7 @@ class EgressMarkFlows:
             return
         priority, match = NORMAL, [m.ip(egress.version), m.in_port(egress.pod.ofport)]
         if egress.destination is not None:
-            priority = MISS + 1 + egress.destination.prefixlen
+            priority = route_priority(egress.destination)
             match.append(m.nw_dst(egress.destination))
         again = a.resubmit(self._build.layout.number(t.EGRESS_MARK))
         if egress.choices:
@@ -311,6 +311,10 @@ class EgressMarkFlows:
         yield m.ip(version), m.ct_state("-rpl+trk")
         if self._node.userspace_datapath:
             yield m.protocol(f.PROTO_SCTP, version), r.SCTP_REPLY.match(0)
+
+
+def route_priority(destination: IPNetwork) -> int:
+    return MISS + 1 + destination.prefixlen
 
 
 def port_shares(count: int) -> Iterator[tuple[int, int, int]]:

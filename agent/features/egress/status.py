@@ -186,8 +186,11 @@ class Reporter:
 
     def connections_lost(self, egress: Egress, message: str) -> None:
         """Queue a warning that the Egress's IP has moved without some of its connections."""
+        self.warn(egress, "HandoverIncomplete", message)
+
+    def warn(self, egress: Egress, reason: str, message: str) -> None:
         logger.warning("Egress %s: %s", egress.name, message)
-        self._queue_event(egress, "HandoverIncomplete", message, "Warning")
+        self._queue_event(egress, reason, message, "Warning")
 
     async def flush_events(self) -> None:
         """Try once to send the queued Events, after ``run`` has been cancelled."""

@@ -6,7 +6,8 @@ import msgspec
 
 from agent.config import Settings
 from agent.core.nodes.objects import REFUSED_ANNOTATION
-from agent.features.egress.inputs import Egress
+from agent.features.egress.inputs import Egress, by_address
+from agent.features.egress.parts import Groups
 from agent.features.egress.pools import ALL_NODES, Pools
 from agent.features.egress.status import Report, Reporter
 from client.errors import ApiError, ConnectionFailed
@@ -29,10 +30,12 @@ class UnsupportedMode:
         reporter: Reporter,
         kube: RestClient,
         host_problem: str,
+        groups: Groups,
     ) -> None:
         """``host_problem`` says why this Node cannot run Egress in a mode that supports it."""
         self._egresses, self._pools, self._reporter = egresses, pools, reporter
-        self._kube, self._host_problem = kube, host_problem
+        self._kube, self._host_problem, self._groups = kube, host_problem, groups
+        self._warned: set[tuple[str, bool]] = set()  # Egress names, and whether each was strict
         if host_problem:
             self._problem = f"{pools.node}: {host_problem} Then restart its agent."
         else:
@@ -42,6 +45,7 @@ class UnsupportedMode:
         self._loop = ReconcileLoop("egress", self._reconcile, expected=(ApiError, ConnectionFailed))
         for source in (egresses, pools):
             source.on_change(self._loop.trigger)
+        groups.on_egress_groups(self._loop.trigger)
 
     async def run(self) -> None:
         await self._pools.ready()
@@ -51,18 +55,31 @@ class UnsupportedMode:
         rings = await self._pools.rings()
         ring = rings[ALL_NODES]
         reports = {}
-        for name, egress in self._egresses.objects.items():
+        for key, egress in by_address(self._egresses.objects.values()).items():
             # During a change of the mode, the Node in the status may still serve the Egress.
-            holder = egress.status.egress_node
+            holder = egress.holder
             if self._pools.node == (holder if holder in ring.members else ring.owner(egress.text)):
-                reports[name] = Report(problem=self._problem, instead_of=holder)
+                reports[key] = Report(
+                    problem=self._problem, wanted=egress.text, instead_of=holder, listed=egress.listed
+                )
         self._reporter.report(reports)
         if self._host_problem and self._egresses.synced:
+            self._warn_about_local_pods()
             await self._refuse_ips({name for name, each in rings.items() if self._pools.node in each.members})
+
+    def _warn_about_local_pods(self) -> None:
+        """Record Events, because the status looks healthy while another Node has the address."""
+        egresses, groups = self._egresses.objects, self._groups.egress_groups
+        affected = {(name, egress.strict) for name, egress in egresses.items() if groups.get(name)}
+        for name, strict in affected - self._warned:
+            effect = "drops the traffic of" if strict else "has no effect on"
+            message = f"The Egress {effect} Pods on Node {self._problem}"
+            self._reporter.warn(egresses[name], "NodeWithoutEgress", message)
+        self._warned = affected
 
     async def _refuse_ips(self, pools: set[str]) -> None:
         """Make the other agents skip this Node for the IPs of these pools (see ``unassignable_ips``)."""
-        node, egresses = self._pools.node, self._egresses.objects.values()
+        node, egresses = self._pools.node, by_address(self._egresses.objects.values()).values()
         ips = sorted({str(one.ip) for one in egresses if one.text and one.pool and one.pool in pools})
         reasons = {ip: self._host_problem[: max(1, _REASONS_SIZE // len(ips))] for ip in ips}
         if reasons != self._pools.refused.of(node):

@@ -16,6 +16,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from functools import lru_cache
 
 from agent.datapath.pipeline.registers import FROM_TUNNEL, ZONE
+from agent.features.egress import replies
 from agent.features.egress.handover.protocol import Binding
 from agent.host import conntrack as ct
 from agent.host.netlink_framing import NESTED, Attributes, attribute, attributes
@@ -29,6 +30,7 @@ _NAT_MIN_IP, _NAT_PORTS, _NAT_MIN_PORT, _NAT_MAX_PORT = {4: 1, 6: 4}, 3, 1, 2
 # SACK_PERM and BE_LIBERAL, as flags and mask, for the original and the reply direction.
 _LIBERAL = attribute(4, b"\x0a\x0a") + attribute(5, b"\x0a\x0a")
 _MIN_TIMEOUT, _MAX_TIMEOUT = 30, 5 * 86400  # the old owner may refresh an entry after it was copied
+_TUNNEL_REPLIES = attribute(ct.MARK, replies.MARK.to_bytes(4))  # in case the server sends first
 _BATCH = 200
 # A tuple with ports: source, destination, protocol, source port, destination port.
 _TUPLE = {4: struct.Struct("!8x4s4x4s8xB7xH6xH2x"), 6: struct.Struct("!8x16s4x16s8xB7xH6xH2x")}
@@ -145,7 +147,7 @@ def _creation(binding: Binding) -> ct.Request:
     version, port = _version(binding.source), binding.egress_port.to_bytes(2)
     ports = _nested(_NAT_PORTS, attribute(_NAT_MIN_PORT, port) + attribute(_NAT_MAX_PORT, port))
     nat = _nested(_NAT_SOURCE, attribute(_NAT_MIN_IP[version], binding.egress_ip) + ports)
-    return ct.Operation.CREATE, version, _entry(binding) + nat
+    return ct.Operation.CREATE, version, _entry(binding) + nat + _TUNNEL_REPLIES
 
 
 def _deletion(version: int, entry: Attributes) -> ct.Request:
