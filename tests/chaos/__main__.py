@@ -27,6 +27,7 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--output", type=Path, help="the directory for results (default: a temporary one)")
     modes = parser.add_mutually_exclusive_group()
     for mode, text in (
+        (schedule.Mode.NO_ENCAP, "use the traffic mode noEncap; omit rollback"),
         (schedule.Mode.BRIDGING, "take primary addresses from an IPPool; omit Egress and rollback"),
         (schedule.Mode.MULTICLUSTER, "add a second cluster; omit BGP and rollback"),
     ):

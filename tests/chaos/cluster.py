@@ -128,6 +128,10 @@ def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster
             cluster.restart(process)
         for name in NODES[1:]:
             lab.add_node(name)
+        # A lab that starts with noEncap has two subnets, but multicast and the Egress pools need one.
+        for node in map(lab.directory.node, NODES if mode is Mode.NO_ENCAP else ()):
+            settings = userfiles.document(node.agent_config.read_text(), node.name)
+            write_atomically(node.agent_config, yamlwriting.dump(settings | {"trafficEncapMode": "noEncap"}))
         for process in AGENTS:
             cluster.restart(process)
         yield cluster

@@ -22,7 +22,8 @@ from lab.shell import run
 from tests.chaos import hosts
 from tests.chaos.pools import with_pools
 from tests.chaos.schedule import NODES
-from tests.chaos.traffic import Traffic, connect
+from tests.chaos.traffic import Path, Traffic, connect
+from tests.chaos.verdicts import Needs
 from tests.e2e.upgrades import document, pods
 from tests.support.multicast import Host
 
@@ -71,8 +72,8 @@ class Recovery:
         checks: dict[str, Check] = {"new policy": self._policy_is_realized}
         checks |= {f"new Pod on {node}": partial(self._pod_serves, node) for node in NODES}
         for path in self._traffic.allowed:
-            if not (released and path.multicast):
-                checks[path.name] = partial(self._passes, path.name)
+            if not (released and path.route.needs & (Needs.MULTICAST | Needs.EGRESS_LIST)):
+                checks[path.name] = partial(self._passes, path)
         if not released:
             checks |= {
                 "TrafficControl": self._packets_are_mirrored,
@@ -112,8 +113,11 @@ class Recovery:
         moment = datetime.fromisoformat(timestamp).timestamp() if timestamp else 0
         return self._began_wall <= moment <= time.time() + 1
 
-    async def _passes(self, path: str) -> bool:
-        return self._traffic.last_passed[path] > self._began
+    async def _passes(self, path: Path) -> bool:
+        for ip in path.seen_as if Needs.EGRESS_LIST in path.route.needs else ():
+            if self._traffic.last_seen.get((path.name, ip), 0.0) < self._began:
+                raise LabError(f"no connection uses {ip}")
+        return self._traffic.last_passed[path.name] > self._began
 
     async def _policy_is_realized(self) -> bool:
         """Create it after the permanent Pods, so that the nodes that have it also know their addresses."""

@@ -47,6 +47,7 @@ class Mode(enum.StrEnum):
     """Selects among the features that one lab cannot combine."""
 
     DEFAULT = "default"
+    NO_ENCAP = "no-encap"
     BRIDGING = "bridging"
     MULTICLUSTER = "multicluster"
 

@@ -1,5 +1,6 @@
 """The verdicts accept only the documented exceptions, and distinguish leaks from warm-up and peaks."""
 
+import itertools
 import pathlib
 
 import pytest
@@ -163,3 +164,19 @@ def test_a_pod_loses_its_egress_ip_only_if_no_node_is_eligible(episode: str, exp
     route = Route(frozenset(NODES), Needs.EGRESS_IP)
     assert bool(exception_for(Symptom.WRONG_ANSWER, route, faults)) == explained
     assert not exception_for(Symptom.WRONG_ANSWER, Route(frozenset(NODES), ~Needs.EGRESS_IP), faults)
+
+
+@pytest.mark.parametrize(
+    ("symptom", "needs"),
+    [
+        (Symptom.WRONG_ANSWER, Needs.EGRESS_IP | Needs.EGRESS_LIST | Needs.NFTABLES),
+        (Symptom.LEAK, Needs.NOTHING),
+    ],
+)
+def test_only_an_older_agent_on_the_pods_node_may_ignore_a_strict_egress(
+    symptom: Symptom, needs: Needs
+) -> None:
+    route = Route(frozenset(NODES), needs | Needs.STRICT_EGRESS | Needs.UNDERLAY, pods=frozenset({"node-2"}))
+    rollback = Fault("rollback", "node-2/antrea-agent")
+    for faults in itertools.combinations(FAULTS, 2):
+        assert bool(exception_for(symptom, route, faults)) == (rollback in faults), faults

@@ -40,7 +40,7 @@ class Path:
     port: int
     route: Route
     via: tuple[str, int] | None = None  # a Service address or multicast group to send to
-    seen_as: str = ""  # the source address that the server must see
+    seen_as: tuple[str, ...] = ()  # the server must see one of these source addresses
     url: str = "/public"
 
     @property
@@ -157,6 +157,8 @@ class Traffic:
         self.last_passed = {path.name: 0.0 for path in allowed + denied}
         # The same for requests on the long-lived connections.
         self.last_answered = {path.name: 0.0 for path in allowed if not path.multicast}
+        # The same for each address of an Egress with several, by path name and address.
+        self.last_seen: dict[tuple[str, str], float] = {}
         self._observations: list[Observation] = []
         self._attempts: set[asyncio.Task[None]] = set()
         self.policies_enforced = asyncio.Event()  # long-lived connections begin when this is set
@@ -168,10 +170,10 @@ class Traffic:
     def _observe(self, path: Path, symptom: Symptom, detail: str) -> None:
         self._observations.append(Observation(path, symptom, time.time(), detail))
 
-    def _passed(self, path: Path, began: float, protocol: str) -> None:
+    def _passed(self, path: Path, began: float, detail: str) -> None:
         self.last_passed[path.name] = max(began, self.last_passed[path.name])
         if any(path.name == each.name for each in self.denied):
-            self._observe(path, Symptom.LEAK, protocol)
+            self._observe(path, Symptom.LEAK, detail)
 
     async def run(self) -> None:
         """Run until cancelled. A path starts again as soon as an end has a new sandbox or address."""
@@ -202,6 +204,8 @@ class Traffic:
         elif path in self.allowed:
             yield self._connect_repeatedly, path
             yield self._hold_connection, path
+            if Needs.EGRESS_LIST in path.route.needs:
+                yield self._send_from_new_ports, path
         else:
             yield self._try_denied_connections, path
             if Needs.SURICATA not in path.route.needs:
@@ -220,13 +224,27 @@ class Traffic:
         with sock:
             sock.setblocking(False)
             while True:
-                sent, name = (await asyncio.get_running_loop().sock_recv(sock, 512)).decode().split(" ", 1)
-                self._passed(paths[name], float(sent), "UDP")
+                data, (client, _) = await asyncio.get_running_loop().sock_recvfrom(sock, 512)
+                sent, name = data.decode().split(" ", 1)
+                if not paths[name].seen_as:
+                    self._passed(paths[name], float(sent), f"UDP from {client}")
+                elif client in paths[name].seen_as:
+                    self.last_seen[name, client] = float(sent)
+                else:
+                    self._observe(paths[name], Symptom.WRONG_ANSWER, f"UDP from {client}")
 
     def send_from(self, source: Host, path: Path) -> None:
         """Send one datagram of a path from another source, to which the same policy applies."""
         with _open(source, socket.SOCK_DGRAM) as sock:
             sock.sendto(f"{time.monotonic()} {path.name}".encode(), path.destination)
+
+    async def _send_from_new_ports(self, path: Path) -> None:
+        """Make each datagram a new connection, because NAT chooses a connection's address only once."""
+        while True:
+            with _open(path.source, socket.SOCK_DGRAM) as sock, suppress(OSError):
+                bind_next_port(sock, path.source.ip, _ports)
+                sock.sendto(f"{time.monotonic()} {path.name}".encode(), path.destination)
+            await asyncio.sleep(DATAGRAM_INTERVAL)
 
     async def _send_datagrams(self, path: Path) -> None:
         while True:
@@ -279,7 +297,7 @@ class Traffic:
         except (OSError, EOFError) as error:
             self._observe(path, Symptom.UNAVAILABLE, f"{error!r} after {time.monotonic() - began:.1f} s")
             return
-        if server == path.server.ip and path.seen_as in ("", client):
+        if server == path.server.ip and (not path.seen_as or client in path.seen_as):
             self._passed(path, began, "TCP")
         else:
             self._observe(path, Symptom.WRONG_ANSWER, f"{server} saw {client}")

@@ -29,6 +29,8 @@ class Needs(enum.Flag):
     UNDERLAY = enum.auto()
     NFTABLES = enum.auto()
     EGRESS_IP = enum.auto()
+    EGRESS_LIST = enum.auto()
+    STRICT_EGRESS = enum.auto()
     SURICATA = enum.auto()
     DNS_INTERCEPTION = enum.auto()
     MULTICAST = enum.auto()
@@ -56,7 +58,10 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
     if symptom is Symptom.WRONG_ANSWER and _has_outdated_endpoint(route, faults):
         return "a rebooted node reused the address of an endpoint while another node could not learn that"
     if symptom is not Symptom.LEAK and Needs.EGRESS_IP in route.needs and _empties_egress_pool(faults):
-        return "Pods use their node's address while no node is eligible for the Egress IP"
+        if Needs.STRICT_EGRESS not in route.needs:
+            return "Pods use their node's address while no node is eligible for the Egress IP"
+        if symptom is not Symptom.WRONG_ANSWER:
+            return "a strict Egress drops traffic while no node is eligible for its addresses"
     faults = [fault for fault in faults if fault.host in route.nodes]
     restarting = {fault.host for fault in faults if fault.restarts_agent}
     without_agent = {fault.kind for fault in faults if fault.host in restarting}
@@ -101,8 +106,12 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
         return "a node boots without nftables rules"
     if symptom is Symptom.LEAK and fault.replaces_pods and fault.host == route.peer:
         return "other nodes learn a new Pod's address from its status"
+    if fault.kind == "rollback" and Needs.STRICT_EGRESS in needs and fault.host in route.pods:
+        return "the older release ignores strictEnforcement"
     if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):
         return None
+    if fault.kind == "rollback" and Needs.EGRESS_LIST in needs:
+        return "the older release does not assign the addresses in egressIPs"
     if fault.kind in ("power-off", "reboot"):
         return "its node lost power"
     if fault.replaces_pods and fault.host in route.pods:

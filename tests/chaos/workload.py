@@ -18,13 +18,14 @@ from tests.chaos.cluster import MANIFESTS
 from tests.chaos.recovery import require
 from tests.chaos.schedule import NODES, PEER, Mode
 from tests.chaos.traffic import Path
-from tests.chaos.verdicts import Needs, Route
+from tests.chaos.verdicts import EGRESS_NODES, Needs, Route
 from tests.e2e.upgrades import document
 from tests.support.multicast import PORT, Host
 from tests.support.patience import stretched
 
 PODS = {
     "billing": "node-1",
+    "shop": "node-1",
     "client": "node-2",
     "api": "node-2",
     "web": "node-3",
@@ -34,7 +35,13 @@ PODS = {
     "files": "node-3",
 }
 POOL_PODS = ("backup", "files")
-CLUSTER_IP, EGRESS_IP = "10.96.0.80", "172.31.0.100"  # as in manifests/features.yaml
+# As in manifests/features.yaml.
+CLUSTER_IP, PARTNER_SERVER = "10.96.0.80", "172.31.0.225"
+EGRESS_IPS = {
+    "billing": ("172.31.0.100",),
+    "shop": ("172.31.0.130", "172.31.0.131"),
+    "partner": ("172.31.0.139",),
+}
 
 
 async def apply_manifest(client: RestClient, name: str) -> None:
@@ -45,7 +52,7 @@ async def apply_manifest(client: RestClient, name: str) -> None:
 class Workload:
     def __init__(self, lab: Lab, client: RestClient, mode: Mode) -> None:
         self._lab, self._client, self._mode = lab, client, mode
-        self._egress_node = ""
+        self._egress_nodes: dict[str, str] = {}
         self._remote, self._imported_ip = hosts.ABSENT, ""
         self._node_inode: int | None = None
 
@@ -55,14 +62,16 @@ class Workload:
         await apply_manifest(self._client, "networks.yaml")
         await require("the permanent Pods", self.restore_pods)
         if self._mode is not Mode.BRIDGING:
-            await require("the Egress IP", self._find_egress_node)
+            await netns.batch(self._lab.directory.control_netns, f"address add {PARTNER_SERVER} dev lo\n")
+            await require("the Egress IPs", self._find_egress_nodes)
         if self._mode is Mode.MULTICLUSTER:
             self._remote, self._imported_ip = await _import_service(ClusterSet(self._lab.name), self._client)
 
-    async def _find_egress_node(self) -> str:
-        egress = (await self._client.request("GET", EGRESSES.path("billing"))).json()
-        self._egress_node = str(egress.get("status", {}).get("egressNode", ""))
-        return self._egress_node
+    async def _find_egress_nodes(self) -> bool:
+        for name in EGRESS_IPS:
+            egress = (await self._client.request("GET", EGRESSES.path(name))).json()
+            self._egress_nodes[name] = egress.get("status", {}).get("egressNode", "")
+        return all(self._egress_nodes.values())
 
     async def restore_pods(self) -> bool:
         """Create the permanent Pods that are missing. Return True if all are ready, or raise LabError."""
@@ -102,8 +111,9 @@ class Workload:
         # After a reboot, another namespace has the same name. One absence makes the servers move there.
         before, self._node_inode = self._node_inode, netns.inode(lab.directory.node_netns("node-2"))
         ends = self._pods() | {"outside": Host.outside(lab)}
+        ends["partner"] = ends["outside"]._replace(ip=PARTNER_SERVER)
         ends["node-2"] = node if before and before == self._node_inode else hosts.ABSENT
-        allowed, denied = _paths(ends, node.ip, self._egress_node, self._mode)
+        allowed, denied = _paths(ends, node.ip, self._egress_nodes, self._mode)
         # The secondary network has its own links between the nodes.
         source, server = (hosts.secondary(ends[name]) for name in POOL_PODS)
         nodes = frozenset(PODS[name] for name in POOL_PODS)
@@ -143,7 +153,7 @@ async def _import_service(clusterset: ClusterSet, client: RestClient) -> tuple[H
 
 
 def _paths(
-    ends: dict[str, Host], node_ip: str, egress_node: str, mode: Mode
+    ends: dict[str, Host], node_ip: str, egress_nodes: dict[str, str], mode: Mode
 ) -> tuple[list[Path], list[Path]]:
     """Return the allowed and the denied paths."""
 
@@ -171,6 +181,14 @@ def _paths(
         if via and Needs.MULTICAST not in needs:
             route = replace(route, endpoint=PODS[server])
         return Path(name, ends[source], ends[server], port, route, via)
+
+    def egress_path(name: str, source: str, server: str, egress: str, needs: Needs = Needs.NOTHING) -> Path:
+        needs |= Needs.NFTABLES | Needs.EGRESS_IP
+        base = path(name, source, server, 8080, needs, transit=egress_nodes[egress])
+        route = base.route
+        if len(EGRESS_IPS[egress]) > 1:
+            route = replace(route, nodes=route.nodes | EGRESS_NODES, needs=route.needs | Needs.EGRESS_LIST)
+        return replace(base, route=route, seen_as=EGRESS_IPS[egress])
 
     allowed = [
         path("same node", "db", "web", 80),
@@ -213,7 +231,12 @@ def _paths(
         ]
         denied.append(path("NetworkPolicy for a pool Pod", "outside", "files", 81))
     else:
-        needs = Needs.NFTABLES | Needs.EGRESS_IP
-        egress = path("Egress", "billing", "outside", 8080, needs, transit=egress_node)
-        allowed.append(replace(egress, seen_as=EGRESS_IP))
+        allowed += [
+            egress_path("Egress", "billing", "outside", "billing"),
+            # If the partner's Egress has no address, the Pod's strict one applies.
+            egress_path("Egress by destination", "shop", "partner", "partner", Needs.STRICT_EGRESS),
+            egress_path("two Egress IPs", "shop", "outside", "shop", Needs.STRICT_EGRESS),
+            egress_path("two Egress IPs, one local", "client", "outside", "shop", Needs.STRICT_EGRESS),
+        ]
+        denied.append(path("strict Egress without an address", "db", "outside", 8080, Needs.STRICT_EGRESS))
     return allowed, denied

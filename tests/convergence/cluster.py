@@ -106,8 +106,9 @@ class Cluster:
         try:
             await self.create({key: version})
         except ApiError as error:
-            pool = objects()[key][version].get("spec", {}).get("externalIPPool")
-            if not (pool and error.status < 500 and f"ExternalIPPool/{pool}" not in self._present):
+            spec = objects()[key][version].get("spec", {})
+            pools = filter(None, spec.get("externalIPPools", [spec.get("externalIPPool")]))
+            if error.status >= 500 or all(f"ExternalIPPool/{pool}" in self._present for pool in pools):
                 raise  # only an Egress without its pool may be refused
 
     async def delete(self, key: str) -> None:

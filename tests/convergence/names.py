@@ -4,11 +4,17 @@ from __future__ import annotations
 
 import re
 import struct
+from collections.abc import Callable
 from functools import partial
 from ipaddress import ip_address
 from typing import Any
 
-JOURNALS = ("conjunction-ids", "group-numbers", "egress-marks", "layer7-vlans", "rule-priorities")
+from agent.datapath.pipeline.registers import EGRESS_NUMBER, EGRESS_NUMBER_MARK
+from agent.datapath.pipeline.tables import STAGED
+
+JOURNALS = (
+    "conjunction-ids", "group-numbers", "egress-marks", "egress-numbers", "layer7-vlans", "rule-priorities",
+)  # fmt: skip
 Row = dict[str, Any]
 
 # Where each kind of ID appears: # is a decimal or 0x number, and % is bare hexadecimal digits.
@@ -30,6 +36,14 @@ _DERIVED = {
     "igmp-meters": ("ports", 0x8000),
     "vlan-fields": ("layer7-vlans", 0x1000),
 }
+# The number of an Egress IP shares these fields with other values: its mask, and how to read it.
+_EGRESS_FIELDS: dict[str, tuple[int, Callable[[int], int]]] = {
+    "reg8": (EGRESS_NUMBER.mask, lambda value: value >> EGRESS_NUMBER.first),
+    "ct_mark": (EGRESS_NUMBER_MARK.low.mask | EGRESS_NUMBER_MARK.high.mask, EGRESS_NUMBER_MARK.extract),
+}
+_MASKED = re.compile(r"(?:(reg8|ct_mark)=|set_field:)(0x\w+)/0x\w+(?(1)|->(reg8|ct_mark)\b)")
+# A staged table has no name in OVS, and uses the priorities of the table that it mirrors.
+_MIRRORED = {str(number): table.name.removeprefix("Staged") for number, table in enumerate(STAGED, 240)}
 _REDIRECT = re.compile(r"table=TrafficControl,.*reg1=(\w+).*clone\(set_field:([\w:]+)->eth_src")
 _PATTERNS = [
     (
@@ -86,12 +100,19 @@ class Names:
                 spellings.append(",".join(f"reg{n}={hex(part) if part else 0}" for n, part in parts))
             self._words |= dict.fromkeys(spellings, f"IPv{ip.version} of {pod}")
 
+    def _name_egress_number(self, found: re.Match[str]) -> str:
+        mask, extract = _EGRESS_FIELDS[found[1] or found[3]]
+        value = int(found[2], 16)
+        name = self._numbers["egress-numbers"].get(extract(value & mask))
+        return found[0].replace(found[2], f"<{name}>+{value & ~mask:#x}", 1) if name else found[0]
+
     def replace(self, line: str) -> str:
         line = re.sub(r"cookie=0x[0-9a-f]+(?=[0-9a-f]{12}\b)", "cookie=<round>", line.replace('"', ""))
         if found := re.search(r"table=(\w+), priority=(\d+)(,conj_id=\d+,(?:sctp|tcp))?", line):
             priority = int(found[2]) - bool(found[3])  # a rule's flow for one protocol is one higher
-            if precedence := self._priorities.get((found[1], str(priority))):
+            if precedence := self._priorities.get((_MIRRORED.get(found[1], found[1]), str(priority))):
                 line = line.replace(f"priority={found[2]}", f"priority=<{precedence}>", 1)
+        line = _MASKED.sub(self._name_egress_number, line)
         for kind, pattern, base in _PATTERNS:
             line = pattern.sub(partial(_name_number, self._numbers[kind], base), line)
         return self._any_word.sub(lambda found: f"<{self._words[found[0]]}>", line)

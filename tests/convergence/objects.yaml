@@ -94,6 +94,33 @@ kind: Egress
 metadata: {name: web}
 spec: {appliedTo: {podSelector: {matchLabels: {name: web}}}, externalIPPool: subnet, egressIP: 198.19.5.10}
 ---
+apiVersion: crd.antrea.io/v1beta1
+kind: ExternalIPPool
+metadata: {name: shop}
+spec:
+  ipRanges: [{start: 172.31.0.130, end: 172.31.0.139}]
+  nodeSelector: {matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: shop}
+spec:
+  appliedTo: {podSelector: {matchExpressions: [{key: name, operator: Exists}]}}
+  externalIPPools: [shop, pool, shop]
+  egressIPs: [172.31.0.132, 172.31.0.102, 172.31.0.130]
+  destinations: [{cidr: 172.31.0.0/16}]
+  bandwidth: {rate: 10M, burst: 20M}
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: partner}
+spec:
+  appliedTo: {podSelector: {matchExpressions: [{key: name, operator: Exists}]}}
+  externalIPPools: [shop, shop]
+  egressIPs: [172.31.0.139, 172.31.0.138]
+  destinations: [{cidr: 172.31.0.192/26, except: [172.31.0.224/28]}, {cidr: "2001:db8::/32"}]
+  strictEnforcement: true
+---
 apiVersion: crd.antrea.io/v1alpha1
 kind: BGPPolicy
 metadata: {name: rack}

@@ -99,7 +99,7 @@ def _node_change(rng: random.Random) -> Step:
     return rng.choices(list(weights), list(weights.values()))[0]
 
 
-SHORT = Scenario(120, rounds=1, changes=8)
+SHORT = Scenario(1426, rounds=1, changes=8)  # changes an Egress with lists, in noEncap
 SOAK = (
     *(Scenario(seed) for seed in (1, 2, 3)),
     *(Scenario(seed, ("encap", "noEncap", "hybrid"), "dual") for seed in (4, 5)),

@@ -60,8 +60,15 @@ def test_every_kind_of_object_and_both_nodes_are_changed() -> None:
         ),
         ("0 +2 web\n0 -2\n0 +2 db", "conj_id=2,tp_dst=2", "conj_id=<db>,tp_dst=2"),
         ("0 +2 web\n0 -2", "conj_id=2", "conj_id=2"),
+        (
+            "0 +129 a\n0 +2 b",
+            "ct_mark=0x10800/0x7f7800,reg8=0x10020000/0x37ff0000 set_field:0x810000/0x7ff0000->reg8",
+            "ct_mark=<a>+0x0/0x7f7800,reg8=<b>+0x10000000/0x37ff0000 set_field:<a>+0x0/0x7ff0000->reg8",
+        ),
     ],
 )
 def test_id_is_replaced_by_its_current_owner(journal: str, flow: str, expected: str) -> None:
     link = {"ifname": "eth0", "link_type": "ether", "address": "02:00:00:00:00:01", "addr_info": []}
-    assert Names({"conjunction-ids": journal}, [], [link]).replace(flow) == expected
+    assert (
+        Names({"conjunction-ids": journal, "egress-numbers": journal}, [], [link]).replace(flow) == expected
+    )

@@ -35,6 +35,33 @@ spec:
   externalIPPool: pool
   egressIP: 172.31.0.100
 ---
+# A separate pool, because a rolled-back controller would allocate the addresses in a list to the churn.
+apiVersion: crd.antrea.io/v1beta1
+kind: ExternalIPPool
+metadata: {name: shop}
+spec:
+  ipRanges: [{start: 172.31.0.130, end: 172.31.0.139}]
+  nodeSelector:
+    matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node-2, node-3]}]
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: shop}
+spec:
+  appliedTo: {podSelector: {matchExpressions: [{key: name, operator: In, values: [shop, client]}]}}
+  externalIPPools: [shop, shop]
+  egressIPs: [172.31.0.130, 172.31.0.131]
+  strictEnforcement: true
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: partner}
+spec:
+  appliedTo: {podSelector: {matchLabels: {name: shop}}}
+  externalIPPool: shop
+  egressIP: 172.31.0.139
+  destinations: [{cidr: 172.31.0.224/27, except: [172.31.0.240/28]}]
+---
 apiVersion: crd.antrea.io/v1alpha1
 kind: BGPPolicy
 metadata: {name: rack}

@@ -1,4 +1,4 @@
-# Each denied path in workload.py is denied by exactly one of these policies.
+# Each denied path in workload.py is denied by exactly one of these objects.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web}
@@ -121,3 +121,18 @@ metadata: {name: files}
 spec:
   podSelector: {matchLabels: {name: files}}
   ingress: [{ports: [{port: 80}]}]
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: ExternalIPPool
+metadata: {name: no-nodes}
+spec:
+  ipRanges: [{start: 172.31.0.140, end: 172.31.0.140}]
+  nodeSelector: {matchLabels: {rack: b}}
+---
+apiVersion: crd.antrea.io/v1beta1
+kind: Egress
+metadata: {name: unassigned}
+spec:
+  appliedTo: {podSelector: {matchLabels: {name: db}}}
+  externalIPPool: no-nodes
+  strictEnforcement: true
