@@ -16,8 +16,9 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.egress.exceptions import ExceptCIDRs
-from agent.features.egress.flows import STATIC, route_priority
+from agent.features.egress.flows import STATIC
 from agent.features.egress.inputs import Egress
+from agent.features.egress.mark_flows import route_priority
 from agent.features.egress.parts import Groups
 from agent.net.model import IPNetwork
 from apis.egress_routes import ALL_DESTINATIONS, EVERYWHERE, Candidate, routing_table

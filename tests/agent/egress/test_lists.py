@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.datapath.pipeline import registers as r
-from agent.features.egress.flows import port_shares
+from agent.features.egress.mark_flows import port_shares
 from agent.features.egress.marks import AddressNumbers
 from agent.features.egress.placement import Claim, Topology, choose_standbys, place
 from agent.features.egress.ring import Ring

@@ -63,3 +63,15 @@ def test_what_is_not_named_again_ends(tmp_path: Path) -> None:
     assert "set_field:192.0.2.100->tun_dst" in text(programmer, f"egress/pod/{WEB0.name}/4")
     assert programmer.flows(f"egress/ip/{A}") == ()
     assert followed == [set(), set(), {A}]
+
+
+def test_only_the_changed_egress_has_its_flows_rebuilt(tmp_path: Path) -> None:
+    programmer = FlowProgrammer("/nowhere", NODE, tmp_path)
+    egress = EgressFlows(programmer, NODE)
+    general = PodEgress(WEB0, A, 0, "general", ip_network("0.0.0.0/0"))
+    kept = []
+    for cidr in ("198.51.100.0/24", "203.0.113.0/24"):
+        egress.apply([], [general, PodEgress(WEB0, B, 0, "partner", ip_network(cidr))])
+        kept += programmer.flows(f"egress/pod/{WEB0.name}/4/general")
+        assert f"nw_dst={cidr}" in text(programmer, f"egress/pod/{WEB0.name}/4/partner")
+    assert kept[0] is kept[1]

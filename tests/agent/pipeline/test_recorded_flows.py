@@ -26,7 +26,7 @@ from agent.datapath.pipeline.pod_connectivity import ConnectivityFlows
 from agent.datapath.pipeline.priorities import RulePriorities
 from agent.datapath.pipeline.rule_flows import RuleFlows
 from agent.datapath.pipeline.tables import Layout
-from agent.features.egress.flows import EgressMarkFlows
+from agent.features.egress.mark_flows import EgressMarkFlows
 from agent.features.egress.model import LocalIP, PodEgress
 from agent.features.proxy.load_balancer_flows import LoadBalancerFlows
 from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType
