@@ -33,7 +33,7 @@ _ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", 
 _TRAFFIC = ", ".join(
     [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
     + ["destinationTransportPort", "protocolIdentifier", "destinationServicePortName"]
-    + ["egressName", "proxySnatIP", "destinationServicePort", "destinationDomainName"]
+    + ["egressName", "egressIP", "proxySnatIP", "destinationServicePort", "destinationDomainName"]
 )
 _WORKLOAD = {end: f"regexp_replace({end}PodName, '{POD_SUFFIX}', '')" for end in _SIDES.values()}
 _PODS = ", ".join(f"{end}PodNamespace, {end}PodName, {end}IP" for end in _SIDES.values())

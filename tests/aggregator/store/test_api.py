@@ -110,6 +110,12 @@ async def test_sums_count_a_long_connection_once(
         assert (first.destination_transport_port, first.octet_total_count, first.connections) == expected
 
 
+async def test_each_address_of_an_egress_has_its_own_sum(served: Served, rest: RestClient) -> None:
+    ips = {"192.0.2.100", "192.0.2.101"}
+    await put(served.store, *(flow(egress_name="shop", egress_ip=ip) for ip in ips))
+    assert {each.egress_ip for each in await list_flows(rest, FlowQuery(top="connections"))} == ips
+
+
 async def test_only_the_path_names_the_namespace(served: Served, rest: RestClient) -> None:
     await put(served.store, *FLOWS)
     for other in ("", "shop"):
