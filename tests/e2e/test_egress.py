@@ -219,6 +219,8 @@ def test_connections_survive_the_conversion_to_a_list_and_a_restart(lab: Lab) ->
         egress.patch("converted", egressIP=None, externalIPPool=None, **egress.lists("ab"))
         egress.wait_until_seen_as("ab", "ab")
         pairs += egress.connections()
+        egress.patch("converted", egressIPs=["", ""])  # as a reapplied manifest does
+        egress.wait_until_seen_as("ab", "ab")
         exchange(pairs)
         lab.stop_process("node-1/antrea-agent", 0.0)
         egress.patch("converted", **egress.lists("ba"))
@@ -226,6 +228,15 @@ def test_connections_survive_the_conversion_to_a_list_and_a_restart(lab: Lab) ->
         lab.start_process("node-1/antrea-agent")
         egress.wait_until_seen_as("a", "b")
         exchange(pair for pair in pairs if pair[0].type == TCP)  # UDP entries could expire during the restart
+
+
+def test_an_egress_with_a_nodes_own_address_leaves_its_connections_alone(lab: Lab) -> None:
+    with ListedEgress(lab, "own", ["172.31.0.169"], ["172.31.0.179"]) as egress:
+        egress.prepare()
+        pairs = egress.connections()
+        egress.add("own", egressIP="172.31.0.1", appliedTo={})
+        wait_until(egress.owners, equals={"node-1"}, timeout=120)
+        exchange(map(reversed, pairs))
 
 
 @pytest.mark.timeout(600)

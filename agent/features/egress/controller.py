@@ -80,6 +80,7 @@ class EgressController:
         self.node = node
         self.synced = asyncio.Event()  # set after the first successful pass
         self.local_ips = LocalEgressIPs()
+        self.host_ips: frozenset[IPAddress] = frozenset()  # the host's other addresses at the last pass
         self._egresses = egresses
         self._pools = pools
         self._exceptions = exceptions
@@ -102,6 +103,7 @@ class EgressController:
         self._placed: tuple[Any, Mapping[str, Placement]] | None = None  # cached inputs and result
         self._done = Decision()
         self._usages = [Usage(node)]  # newest first: during a pass, OVS can have the flows of two decisions
+        self._numbered: dict[int, UsedEgress] = {}  # includes released numbers, which connections still have
         # IPs that may be assigned. Differs from ``_done`` after an interrupted pass.
         self._linked: dict[IPAddress, Subnet | None] = {}
         self._lent: Collection[IPAddress] = frozenset()
@@ -192,7 +194,7 @@ class EgressController:
         return None
 
     def by_number(self, number: int) -> UsedEgress | None:
-        return next(filter(None, (usage.of_number(number) for usage in self._usages)), None)
+        return self._numbered.get(number)
 
     async def caught_up(self, timeout: float) -> bool:
         """Wait until all changes seen so far are reconciled; return False on timeout. After a timeout, later
@@ -312,6 +314,7 @@ class EgressController:
     ) -> None:
         datapath, done, ips = self._datapath, self._done, decision.ips
         leaving = self._marks.others(ips)
+        host_ips = datapath.addresses.local - {local.ip for local in ips} - done.links.keys()
         whole, self._whole = self._whole, False
         moved = whole or (decision.ips, decision.links) != (done.ips, done.links)
         announce, rivals = self._to_announce(decision)
@@ -331,8 +334,11 @@ class EgressController:
         if datapath.carry is not None:
             await datapath.carry(self._owners(decision.tunnelled, places))
         datapath.flows.apply(ips, decision.pods)
-        numbers = {number: key for key, number in self._numbers.items()}
-        self._usages[:-1] = [Usage(self.node, decision, self._addresses(), places, numbers, excepted)]
+        usage = Usage(self.node, decision, self._addresses(), places, excepted)
+        self._usages[:-1] = [usage]
+        self._numbered |= {
+            number: used for key, number in self._numbers.items() if (used := usage.describe(key))
+        }
         if datapath.tunnel_ends is not None and decision.tunnelled - done.tunnelled:
             await datapath.tunnel_ends.found()
         await datapath.programmer.commit()
@@ -351,7 +357,7 @@ class EgressController:
             self._marks.save()
         if leaving and decision.problems:
             self.wake()  # a failed Egress may be able to use a freed mark
-        self._done = decision
+        self._done, self.host_ips = decision, host_ips
         del self._usages[1:]
         handover = self._handover
         handover.applied(decision.links)

@@ -62,7 +62,7 @@ class Egress(Feature, EgressProvider):
             tunnel_port = Tunnels(value.tunnel_type, value.tunnel_port).port
             copies = settings.run_dir / "egress-connections"
             handover = Coordinator(node, agent.nodes, gossip, host, agent.supervisor, tunnel_port, copies)
-            datapath = _datapath(agent, host, concern, handover)
+            datapath = _datapath(agent, host, concern, handover, self._is_host_ip)
         self.ips = ExternalIPs(
             settings,
             agent.kube,
@@ -89,6 +89,9 @@ class Egress(Feature, EgressProvider):
         self.egresses = self.ips.egress
         self.api_handlers = self.ips.answers
 
+    def _is_host_ip(self, ip: IPAddress) -> bool:
+        return self.ips.egress is not None and ip in self.ips.egress.host_ips
+
     def switch_is_empty(self) -> None:
         self.ips.hold_back()
 
@@ -107,7 +110,13 @@ class Egress(Feature, EgressProvider):
         return await self.ips.before_traffic(pod_uid)
 
 
-def _datapath(agent: Agent, host: HostAddresses, concern: HostSubscription, handover: Handover) -> Datapath:
+def _datapath(
+    agent: Agent,
+    host: HostAddresses,
+    concern: HostSubscription,
+    handover: Handover,
+    is_host_ip: Callable[[IPAddress], bool],
+) -> Datapath:
     """Build the Egress datapath components, and subscribe ``concern`` to changes of their host state."""
     settings, node, netlink, ends = agent.settings, agent.node, agent.host, agent.underlay
     value, programmer = settings.config, agent.switch.programmer
@@ -118,7 +127,7 @@ def _datapath(agent: Agent, host: HostAddresses, concern: HostSubscription, hand
     random = value.snat_fully_random_ports if random is None else random
     source_nat = SourceNAT(node, crossing, netlink, fully_random=random)
     source_nat.again = concern.notify
-    source_nat.has_imported = handover.has_imported
+    source_nat.has_imported = lambda ip: handover.has_imported(ip) or is_host_ip(ip)
     source_nat.guard_chains = handover.guard_chains
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)

@@ -18,7 +18,7 @@ from agent.features.egress.placement import Claim
 from agent.net.model import IPAddress
 from apis import labels
 from apis.antrea.codec import EGRESSES, EXTERNAL_IP_POOLS
-from apis.antrea.egresses import Address, EgressStatus
+from apis.antrea.egresses import Address, EgressSpec, EgressStatus
 from apis.egress_routes import ALL_DESTINATIONS, Destination, parse_destinations
 from apis.quantity import whole
 
@@ -91,10 +91,11 @@ def read_egress(raw: bytes | msgspec.Raw) -> Egress:
     bandwidth = None
     if spec.bandwidth is not None:
         bandwidth = Bandwidth(_kilobits(spec.bandwidth.rate), _kilobits(spec.bandwidth.burst))
-    for ip, _ in spec.addresses:
+    addresses = _with_allocated_ips(spec, status)
+    for ip, _ in addresses:
         if ip:
             _parse_ip(ip)
-    first = spec.addresses[0]
+    first = addresses[0]
     return Egress(
         metadata.name,
         metadata.uid,
@@ -104,11 +105,21 @@ def read_egress(raw: bytes | msgspec.Raw) -> Egress:
         first.pool,
         bandwidth,
         status,
-        spec.addresses if spec.has_lists else (),
+        addresses if spec.has_lists else (),
         parse_destinations(spec),
         spec.strict_enforcement,
         spec.is_basic,
     )
+
+
+def _with_allocated_ips(spec: EgressSpec, status: EgressStatus) -> tuple[Address, ...]:
+    """Fill the entries that a reapplied manifest has emptied, until the controller writes them again."""
+    addresses = list(spec.addresses)
+    written = {each.ip for each in addresses}
+    for index, (address, ip) in enumerate(zip(spec.addresses, status.allocated_ips or (), strict=False)):
+        if address.pool and not address.ip and ip not in written and not status.is_refused(address):
+            addresses[index] = Address(ip, address.pool)
+    return tuple(addresses)
 
 
 def _kilobits(text: str) -> int:

@@ -46,7 +46,7 @@ class SourceNAT:
         self.again: Callable[[float], None] = lambda pause: None
         """A callback that schedules another ``apply`` after the given number of seconds."""
         self.has_imported: Callable[[IPAddress], bool] = lambda ip: False
-        """Whether a new IP's conntrack entries were handed over by its old owner, and must be kept."""
+        """Whether a new IP's conntrack entries must be kept: they were handed over, or are the host's."""
         self.guard_chains: Callable[[Collection[IPAddress]], str] = lambda ips: ""
         """Returns further chains for the table, which protect the IPs' connections during a failover."""
 

@@ -18,13 +18,12 @@ from apis.egress_routes import lookup
 
 @dataclass
 class Usage:
-    """Describes the flows of one decision. The mappings' strings are ``Egress.key``."""
+    """Describes the flows of one decision. The mappings are keyed by ``Egress.key``."""
 
     node: str
     decision: Decision = field(default_factory=Decision)
     egresses: Mapping[str, Egress] = field(default_factory=dict)
     places: Mapping[str, Placement] = field(default_factory=dict)
-    numbers: Mapping[int, str] = field(default_factory=dict)
     excepted: frozenset[IPNetwork] = frozenset()
 
     def of_pod(self, way: Way, destination: IPAddress | None) -> UsedEgress | None:
@@ -33,14 +32,11 @@ class Usage:
         name = lookup(table, destination) if destination else self.decision.chosen.get(way)
         if not name or (destination and self._is_excepted(destination)):
             return None
-        return self._describe(self._defaults.get((name, way[1]), "")) or UsedEgress(name, "", "")
+        return self.describe(self._defaults.get((name, way[1]), "")) or UsedEgress(name, "", "")
 
     def of_mark(self, mark: int) -> UsedEgress | None:
         ips = {local.ip for local in self.decision.ips if local.mark == mark}
-        return self._describe(next((key for key, each in self.decision.here.items() if each.ip in ips), ""))
-
-    def of_number(self, number: int) -> UsedEgress | None:
-        return self._describe(self.numbers.get(number, ""))
+        return self.describe(next((key for key, each in self.decision.here.items() if each.ip in ips), ""))
 
     def _is_excepted(self, ip: IPAddress) -> bool:
         lengths = (length for version, length in self._excepted_lengths if version == ip.version)
@@ -59,7 +55,7 @@ class Usage:
             if (ip := egress.ip) and (egress.name, ip) in used
         }
 
-    def _describe(self, key: str) -> UsedEgress | None:
+    def describe(self, key: str) -> UsedEgress | None:
         if (egress := self.egresses.get(key)) is None:
             return None
         node = self.node if key in self.decision.here else self.places.get(key, Placement()).node

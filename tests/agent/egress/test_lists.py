@@ -65,6 +65,20 @@ async def test_pods_prefer_their_zone_and_the_status_follows_each_address(world)
     assert (world.status("e"), assignments(world)) == (f"{B} node2 Assigned", [])
 
 
+async def test_a_removed_address_is_still_named_for_its_connections(world):
+    for spec in (LISTS, {"egressIPs": [B], "externalIPPools": ["b"]}):
+        await world.egress("e", spec, **PODS)
+        await world.settle()
+    assert world.controllers["node3"].by_number(1).ip == A
+
+
+async def test_emptied_entries_keep_their_allocated_addresses(world):
+    world.objects["e"] = {"status": {"allocatedIPs": [A, B]}}
+    await world.egress("e", LISTS | {"egressIPs": ["", ""]}, **PODS)
+    await world.settle()
+    assert preferred(world, "node3") == [A, B]
+
+
 async def test_a_new_address_is_not_used_before_its_node_reports_it(world):
     await world.egress("e", {"egressIP": A, "externalIPPool": "a"}, **PODS)
     await world.settle()

@@ -53,6 +53,7 @@ async def test_edits_keep_the_remaining_addresses(cluster: Cluster, takeover: bo
             ("ppq", None, [P8, P9, Q9]),
             ("ppq", ["", P8], [P9, P8, Q9]),
             ("pppp", ["", P1, P8, P9], [P2, P1, P8, P9]),
+            ("ppp", [P9, "", ""], [P9, P1, P8]),
             ("pp", [P9, P8], [P9, P8]),
         ):
             await edit(cluster, pools, ips)

@@ -113,12 +113,19 @@ class Egresses:
     def _reuse(self, holder: Target, entries: list[_Entry], previous: list[IPAddress]) -> None:
         """Match the Egress's allocations to its entries, and release the rest.
 
-        An empty entry keeps an allocation of its pool, in the ``previous`` order: the IP is not written yet,
-        or a user cleared it.
+        An empty entry keeps an allocation of its pool, preferably the one at its position in ``previous``:
+        the IP is not written yet, or a user cleared it.
         """
         held = list(filter(self._ledger.valid, self._ledger.allocations(holder)))
         order = {ip: position for position, ip in enumerate(previous)}
         held.sort(key=lambda each: order.get(each.address, len(previous)))
+        for entry, own in zip(entries, previous, strict=False):
+            if (
+                not entry.ip
+                and Allocation(entry.pool, own) in held
+                and all(each.ip != own for each in entries)
+            ):
+                entry.ip = own
         for entry in entries:
             if entry.ip is None:
                 listed = {each.ip for each in entries}
