@@ -42,6 +42,9 @@ def reports(
             found[name] = Report(problem=problem, wanted=egress.text)
         elif not egress.pool and node == _node_that_clears_status(egress, everybody):
             found[name] = Report(wanted=egress.text, instead_of=egress.holder)
+        elif egress.listed and egress.holder == node and mine is None:
+            # The next owner has not taken over, and other Nodes must stop preferring the address.
+            found[name] = Report(wanted=egress.text, instead_of=node)
     return {key: replace(report, listed=egresses[key].listed) for key, report in found.items()}
 
 

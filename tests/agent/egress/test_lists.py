@@ -79,6 +79,16 @@ async def test_emptied_entries_keep_their_allocated_addresses(world):
     assert preferred(world, "node3") == [A, B]
 
 
+async def test_a_released_address_is_avoided_until_its_next_node_takes_it(world):
+    await world.egress("e", LISTS, **PODS)
+    await world.settle()
+    await world.pool("a", nodeSelector={"matchLabels": {ZONE_LABEL: "b"}})
+    await world.controllers["node1"].reconcile()
+    await world._write()
+    await world.controllers["node3"].reconcile()
+    assert preferred(world, "node3") == [B]
+
+
 async def test_a_new_address_is_not_used_before_its_node_reports_it(world):
     await world.egress("e", {"egressIP": A, "externalIPPool": "a"}, **PODS)
     await world.settle()
