@@ -139,6 +139,13 @@ def forget(version: int, found: Iterable[Attributes]) -> int:
         return sum(_forget(sock, _FAMILIES[version], one) for one in found)
 
 
+def forget_marked(mark: int) -> None:
+    """Delete the entries of all families and zones that have exactly this mark. Blocks. Raises OSError."""
+    with connect() as sock:
+        sock.send(_message(_DELETE, framing.REQUEST | framing.ACK, socket.AF_UNSPEC, _mark(mark, 0xFFFFFFFF)))
+        _check(sock.recv(1 << 16))
+
+
 def execute(requests: Iterable[Request]) -> dict[int, int]:
     """Send requests in batches, and return the errno of each failed one by index. Blocks. Raises OSError."""
     messages = (

@@ -11,7 +11,7 @@ from apis.labels import ZONE_LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from lab import pods
 from lab.addressing import OUTSIDE
-from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, selecting
+from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, is_readable, selecting
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -104,6 +104,12 @@ def sources_by_port(pod, servers, kind=UDP, message=b"?\n", timeout=0.2):
     return seen
 
 
+def ask(sock, server):
+    """Return the source address that the outside host sees for an open UDP socket."""
+    wait_until(lambda: sock.sendto(b"?\n", (server, 80)) and is_readable(sock), timeout=TIMEOUT)
+    return sock.recv(100).decode().strip()
+
+
 def exchange(pairs):
     for client, server in pairs:
         deliver(client, server)
@@ -186,23 +192,43 @@ def assert_services_and_policies_keep_the_address(egress):
         wait_until(lambda kind=kind: sources(pod, [service], kind=kind), equals=both, timeout=TIMEOUT)
     wait_until(lambda: sources(pod, [OUTSIDE[4]], message=b"?\n" + bytes(4000)) <= both, timeout=TIMEOUT)
 
-    def ask(sock):
-        sock.settimeout(TIMEOUT)
-        sock.sendto(b"?\n", (service, 80))
-        return sock.recv(100).decode().strip()
-
     with inside(pod.netns):
         sockets = [egress.enter_context(socket.socket(type=UDP)) for _ in range(PORTS)]
     for sock in sockets:
         sock.bind(("", fresh_port()))
-    before = list(map(ask, sockets))
+    before = [ask(sock, service) for sock in sockets]
     assert set(before) == both
     egress.give_each_node_a_zone()
     egress.wait_until_seen_as("a")
-    assert list(map(ask, sockets)) == before
+    assert [ask(sock, service) for sock in sockets] == before
+
+
+def assert_open_connections_lose_a_wrong_address(egress):
+    """Both addresses are on the Pod's Node, whose NAT entries have the previous address each time."""
+    egress.prepare()
+    egress.place("b", "node-1")
+    with inside(egress.pods[0].netns):
+        families = (socket.AF_INET6 if ":" in server else socket.AF_INET for server in egress.servers)
+        sockets = [egress.enter_context(socket.socket(family, UDP)) for family in families]
+    bystanders = [egress.connect_from(egress.pods[0], OUTSIDE[4], TCP, fresh_port())]
+
+    def seen():
+        return list(map(ask, sockets, egress.servers))
+
+    assert seen()[0] == "172.31.0.1"
+    egress.add(egress.name, **egress.lists("a"), strictEnforcement=True)
+    wait_until(seen, equals=egress.ips["a"], timeout=TIMEOUT)
+    egress.patch(egress.name, **egress.lists("b"))
+    wait_until(seen, equals=egress.ips["b"], timeout=TIMEOUT)
+
+    # A connection that sent nothing meanwhile still has its NAT entry.
+    egress.patch(egress.name, appliedTo={"podSelector": None})
+    wait_until(lambda: sources(egress.pods[0], [OUTSIDE[4]]), equals={"172.31.0.1"}, timeout=TIMEOUT)
+    exchange(map(reversed, bystanders))
 
 
 SCENARIOS = (
+    assert_open_connections_lose_a_wrong_address,
     assert_connections_keep_their_address,
     assert_the_destination_decides,
     assert_services_and_policies_keep_the_address,

@@ -54,9 +54,12 @@ class ConjunctionIds:
                 number = self._free.popleft()
             else:
                 raise OverflowError(f"all {self.numbers.stop - 1} {self.subject} are in use")
-            self._ids[rule_id] = number
-            self._journal.note(number, f"+{number} {rule_id}")
+            self._assign(rule_id, number)
         return number
+
+    def _assign(self, rule_id: str, number: int) -> None:
+        self._ids[rule_id] = number
+        self._journal.note(number, f"+{number} {rule_id}")
 
     def items(self) -> Iterable[tuple[str, int]]:
         """Return all (rule ID, number) pairs."""

@@ -80,8 +80,10 @@ def decide(
         decision.here[egress.key] = egress
         if egress.bandwidth is not None:
             bandwidths.setdefault(ip, egress.bandwidth)
+    rebinding = {egress.ip for egress in decision.here.values() if not egress.is_basic}
     decision.ips = tuple(
-        LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip)) for ip, mark in marks.items()
+        LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip), ip in rebinding)
+        for ip, mark in marks.items()
     )
 
     # Unmarked packets are tunneled to the Egress IP. If it is local but marks have run out, they are dropped,

@@ -129,6 +129,7 @@ def _datapath(
     source_nat.again = concern.notify
     source_nat.has_imported = lambda ip: handover.has_imported(ip) or is_host_ip(ip)
     source_nat.guard_chains = handover.guard_chains
+    agent.supervisor.start("egress-rebind", source_nat.rebinding.run)
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
     return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, _carry(agent, flows))

@@ -145,7 +145,9 @@ class EgressMarkFlows:
             yield use(choice, NORMAL + 5, r.EGRESS_NUMBER_MARK.match(choice.number), step=0)
             yield self._remember(choice)
         # These connections are older than the list, which is expected to begin with the former egressIP.
-        yield use(choices[0], NORMAL + 4, m.ct_state("-new+trk"), r.EGRESS_NUMBER_MARK.match(0))
+        unanswered = m.ct_state("+new+trk"), r.CONN_SOURCE.match(r.FROM_POD), r.L7_BEHIND.match(0)  # no trace
+        for older in (m.ct_state("-new+trk"),), unanswered:
+            yield use(choices[0], NORMAL + 4, *older, r.EGRESS_NUMBER_MARK.match(0))
         preferred = [choice for choice in choices if choice.preferred]
         for index, port, mask in port_shares(len(preferred)):
             for protocol in (f.PROTO_TCP, f.PROTO_UDP) if index else ():

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Collection
 from ipaddress import ip_address
+from itertools import chain
 
 from agent.datapath.pipeline.client import ConjunctionIds
 from agent.datapath.pipeline.registers import EGRESS_NUMBERS
@@ -28,17 +30,25 @@ class Marks(ConjunctionIds):
 
 
 class AddressNumbers(ConjunctionIds):
-    """Allocates the numbers by which connections remember their Egress IP, keyed by ``Egress.key``."""
+    """Allocates the numbers by which connections remember their Egress IP, keyed by ``Egress.key``.
+
+    A number is the key's hash, or the next free one. So if the file is lost, nearly all stay the same.
+    """
 
     subject = "numbers of Egress IPs"
     numbers = EGRESS_NUMBERS
     _exhausted = False
 
     def get_or_zero(self, key: str) -> int:
-        try:
-            return self.get(key)
-        except OverflowError as error:
-            if not self._exhausted:
-                logger.error("Skipping %s: %s. Select this Node's Pods with fewer egressIPs", key, error)
+        if key not in self and len(self) < len(self.numbers):
+            start, used = zlib.crc32(key.encode()) % len(self.numbers), set(self._ids.values())
+            self._assign(key, next(n for n in chain(self.numbers[start:], self.numbers) if n not in used))
+            self._free.clear()  # only ``get`` needs it
+        elif key not in self and not self._exhausted:
             self._exhausted = True
-            return 0
+            logger.error(
+                "Skipping %s: all %s are in use. Select this Node's Pods with fewer egressIPs",
+                key,
+                self.subject,
+            )
+        return self._ids.get(key, 0)

@@ -42,6 +42,7 @@ class LocalIP(msgspec.Struct, frozen=True):
     mark: int  # one of EGRESS_MARKS
     subnet: Subnet | None = None
     bandwidth: Bandwidth | None = None
+    rebind: bool = False  # whether it also replaces the source address of open connections
 
 
 class Choice(msgspec.Struct, frozen=True):

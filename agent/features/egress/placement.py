@@ -63,6 +63,9 @@ class _Spreader:
     def walk(self, ring: Ring, ip: str, siblings: list[str], home: str = "") -> Iterator[str]:
         if home:
             yield home
+        if not siblings:
+            yield from filter(home.__ne__, ring.walk(ip))
+            return
         if ring not in self._ring_zones:
             self._ring_zones[ring] = set(map(self._zones.get, ring.members))
         in_zone = Counter(map(self._zones.get, siblings))

@@ -3,16 +3,21 @@
 A dedicated nftables table runs before the Node's masquerading, even with noSNAT. It applies only to forwarded
 packets, because host processes may use marks of their own. Packets with an unknown mark are dropped, so that
 they never leave with the Node IP.
+
+NAT rules see only a connection's first packet, so an open connection would keep a former source address. For
+IPs with ``rebind``, a rule drops its packets and marks its conntrack entry, which the agent then deletes.
 """
 
 from __future__ import annotations
 
+import asyncio
 import ipaddress
 from collections.abc import Callable, Collection
 
 from agent.features.egress import replies
 from agent.features.egress.connections import flush_snat_connections
 from agent.features.egress.model import LocalIP
+from agent.host import conntrack
 from agent.host.localsources import local_senders
 from agent.host.mac_mark import MASK, MACMark
 from agent.host.netlink import Netlink
@@ -20,11 +25,14 @@ from agent.host.nft import Table
 from agent.net.model import IPAddress, NodeConfig
 from agent.net.tunnels import source_nat
 from runtime import log
+from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
 
 TABLE = "inet antrea-egress"
 HANDOVER_TABLE = "inet antrea-egress-handover"  # see ``handover.guard``
+OUTDATED = 0x0E61_000F  # a conntrack mark that OVS never sets, because no CONN_SOURCE is 15
+REBIND_INTERVAL = 2.0  # seconds
 PAUSES = (0.2, 0.5, 1.0, 2.0, 4.0)
 """Seconds between attempts to flush an IP's stale connections. A later flush would mostly hit new ones."""
 
@@ -43,6 +51,10 @@ class SourceNAT:
         self._present: frozenset[IPAddress] | None = None  # not known before the first time
         self._unforgotten: frozenset[IPAddress] = frozenset()  # IPs that still need a conntrack flush
         self._pauses = iter(PAUSES)
+        self._rebinds = False
+        self.rebinding = ReconcileLoop(
+            "egress-rebind", self._delete_outdated, expected=(OSError,), at_start=False
+        )
         self.again: Callable[[float], None] = lambda pause: None
         """A callback that schedules another ``apply`` after the given number of seconds."""
         self.has_imported: Callable[[IPAddress], bool] = lambda ip: False
@@ -56,12 +68,19 @@ class SourceNAT:
         """
         present = frozenset(local.ip for local in ips)
         await self.table.replace(self.chains(ips) + self.guard_chains(present))
+        self._rebinds = any(local.rebind for local in ips)
+        if self._rebinds:
+            self.rebinding.trigger()
         if self._present is not None and (new := present - self._present):
             self._unforgotten, self._pauses = self._unforgotten | new, iter(PAUSES)
         self._present = present
         self._unforgotten = frozenset(ip for ip in self._unforgotten & present if not self.has_imported(ip))
         if self._unforgotten:
             await self._forget(self._unforgotten)
+
+    async def _delete_outdated(self) -> float | None:
+        await asyncio.to_thread(conntrack.forget_marked, OUTDATED)
+        return REBIND_INTERVAL if self._rebinds else None
 
     async def _forget(self, ips: Collection[IPAddress]) -> None:
         try:
@@ -101,6 +120,12 @@ class SourceNAT:
             f'    iifname != "{gateway}" accept',
             f'    oifname "{gateway}" accept',
             f"    meta mark and {MASK:#x} != {{ {', '.join(hex(mark) for mark in known)} }} drop",
+        ]
+        lines += [
+            f"    {self._crossing.nft_match(local.mark)} ct status confirmed ct direction original "
+            f"ct reply {family} daddr != {local.ip} ct mark set {OUTDATED:#x} drop"
+            for local, family in families
+            if local.rebind
         ]
         # If a subnet's policy routes (``EgressRoutes``) are missing, drop its packets rather than use the
         # Node's default gateway.

@@ -182,6 +182,10 @@ def _list_errors(spec: EgressSpec) -> Iterator[str]:
             yield f"{field}: {text!r} is not an IP address; correct it"
         elif text and ip in seen:
             yield f"{field}: {ip} is a duplicate; list each IP once"
+        elif ip and ip.version == 4 and ":" in text:
+            yield f"{field}: {text} is an IPv4-mapped IPv6 address; write it as {ip}"
+        elif ip and (ip.is_unspecified or ip.is_multicast or ip.is_loopback):
+            yield f"{field}: {ip} cannot be a source address; use a unicast address of your network"
         seen.add(ip)
 
 

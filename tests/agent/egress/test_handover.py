@@ -197,6 +197,23 @@ def test_connections_are_sent_in_pages_and_again_only_if_they_change(
 
 
 @pytest.mark.lab
+def test_an_ip_is_released_once_the_new_owner_has_it_without_a_handover(host: Namespace) -> None:
+    move, held = Departure(IP, "new"), []
+
+    async def new_owner(peer: str, data: bytes) -> bytes:
+        request = msgspec.msgpack.decode(data, type=Request)
+        return msgspec.msgpack.encode(Response(request.nonce, request.ips if held else []))
+
+    def changed() -> None:
+        held.append(move.held)
+        if not move.held:
+            move.finished.set()
+
+    run(Sender(new_owner, ResetGuard(6081), changed, print, bgp=False).run("new", [move]))
+    assert held == [True, False, False]  # after each offer, and at the end
+
+
+@pytest.mark.lab
 def test_the_host_resets_no_connection_of_a_moving_ip(host: Namespace) -> None:
     host.run("ip", "address", "add", str(IP), "dev", "lo")
 

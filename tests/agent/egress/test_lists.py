@@ -38,6 +38,10 @@ def preferred(world, node):
     return [str(choice.ip) for choice in route.choices if choice.preferred]
 
 
+def number_of(ip):
+    return AddressNumbers(None).get_or_zero(f"e/{ip}")
+
+
 def assignments(world):
     return [tuple(each.values()) for each in world.objects["e"]["status"].get("assignments") or ()]
 
@@ -69,7 +73,7 @@ async def test_a_removed_address_is_still_named_for_its_connections(world):
     for spec in (LISTS, {"egressIPs": [B], "externalIPPools": ["b"]}):
         await world.egress("e", spec, **PODS)
         await world.settle()
-    assert world.controllers["node3"].by_number(1).ip == A
+    assert world.controllers["node3"].by_number(number_of(A)).ip == A
 
 
 async def test_emptied_entries_keep_their_allocated_addresses(world):
@@ -125,13 +129,23 @@ async def test_addresses_without_a_pool_are_used_while_their_node_is_alive(world
     assert preferred(world, "node3") == ["192.0.2.2"]
 
 
-async def test_a_restarted_agent_keeps_the_numbers_of_a_reordered_list(world, tmp_path):
-    world.options["numbers"] = tmp_path / "egress-numbers"
+def test_numbers_survive_a_restart_even_if_hashes_collide(tmp_path):
+    keys, results = [f"e/10.0.{n // 256}.{n % 256}" for n in range(500)], []
+    for step in (1, -1):
+        numbers = AddressNumbers(tmp_path / "egress-numbers")
+        results.append({key: numbers.get_or_zero(key) for key in keys[::step]})
+        numbers.save()
+        numbers.close()
+    assert results[0] == results[1]
+    assert len(set(results[0].values())) == len(keys)
+
+
+async def test_an_agent_without_its_file_keeps_the_numbers_of_a_reordered_list(world):
     for step in (1, -1):
         controller = world.controllers["node3"] = world.controller("node3")
         await world.egress("e", {key: value[::step] for key, value in LISTS.items()}, **PODS)
         await world.settle()
-        assert [controller.by_number(number).ip for number in (1, 2)] == [A, B]
+        assert [controller.by_number(number_of(ip)).ip for ip in (A, B)] == [A, B]
 
 
 async def test_without_numbers_pods_use_the_first_address(world, monkeypatch, caplog):

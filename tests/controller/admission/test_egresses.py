@@ -64,6 +64,8 @@ async def test_a_valid_spec_passes_without_warnings(spec: Spec) -> None:
         (lists([f"10.0.0.{n}" for n in range(17)]), "egressIPs has 17 entries"),
         (lists([V6, A, "FD00:0::1"]), "egressIPs[2]: fd00::1 is a duplicate"),
         (lists([A, f"::ffff:{A}"]), f"egressIPs[1]: {A} is a duplicate"),
+        (lists([f"::ffff:{A}"]), f"egressIPs[0]: ::ffff:{A} is an IPv4-mapped"),
+        (lists([A, "224.0.0.1"]), "egressIPs[1]: 224.0.0.1 cannot be a source address"),
         (lists([A, "010.0.0.1"]), "egressIPs[1]: '010.0.0.1' is not an IP address"),
         (lists([A, B], "p", ""), "externalIPPools[1] is empty"),
         (lists([A, ""]), "egressIPs[1] is empty and has no pool"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from agent.features.egress.handover import bindings, protocol
@@ -12,9 +13,11 @@ from agent.features.egress.handover.protocol import Binding, HandoverError, Requ
 from agent.net.model import IPAddress
 from runtime import log
 from runtime.pace import paced
+from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
+OFFER_INTERVAL = 1.0  # seconds
 ANNOUNCEMENT_DELAY = 0.2  # seconds for neighbors to process the new owner's announcement
 BGP_DELAY = 1.0  # seconds for routers to process an advertisement or a withdrawal
 
@@ -35,6 +38,7 @@ class Departure:
     in_flight: list[Binding] = field(default_factory=list)
     delivered: dict[Hashable, Binding] = field(default_factory=dict)
     rejected: int = 0
+    requested: bool = False  # the peer has started to fetch the connections
 
     def needs(self, binding: Binding) -> bool:
         """Return whether the peer lacks the connection's current state."""
@@ -62,14 +66,12 @@ class Sender:
         ips, reason = [move.ip for move in moves], "that Node could not import them"
         try:
             async with asyncio.timeout(protocol.MOVE_TIMEOUT):
-                response = await protocol.call(self.transport, peer, Step.OFFER, ips)
-                # After a network partition, both Nodes have the IP.
-                self._release([move for move in moves if move.ip.packed in response.ips])
+                await self._offer(peer, moves)
                 async with self.guard.protect(ips):
                     for move in moves:
                         move.offered.set()
                     for move in moves:
-                        await move.finished.wait()
+                        await self._wait_until_finished(move, moves)
         except TimeoutError:
             reason = f"the handover did not finish within {protocol.MOVE_TIMEOUT:g} s"
         except HandoverError as error:
@@ -78,6 +80,21 @@ class Sender:
             self._release(moves)
         await self._report([move for move in moves if not move.cancelled], reason)
 
+    async def _offer(self, peer: str, moves: Sequence[Departure]) -> None:
+        response = await protocol.call(self.transport, peer, Step.OFFER, [move.ip for move in moves])
+        # After a network partition, both Nodes have the IP.
+        self._release([move for move in moves if move.ip.packed in response.ips and not move.requested])
+
+    async def _wait_until_finished(self, move: Departure, moves: Sequence[Departure]) -> None:
+        """Repeat the offer meanwhile: a peer that never saw this Node as the owner takes the IP at once."""
+        while not move.finished.is_set():
+            try:
+                await wait_for(move.finished.wait(), OFFER_INTERVAL)
+            except TimeoutError:
+                if unclaimed := [each for each in moves if each.held and not each.requested]:
+                    with suppress(HandoverError):
+                        await self._offer(move.peer, unclaimed)
+
     async def respond(self, request: Request, moves: Sequence[Departure]) -> Response:
         """Perform a step that the new owner of these IPs has requested. Raises OSError."""
         for move in moves:
@@ -85,7 +102,7 @@ class Sender:
             move.delivered.update((binding.key, binding) for binding in move.in_flight)
             move.in_flight, move.rejected = [], request.rejected.get(move.ip.packed, 0)
             if request.step is Step.START:  # the peer may have restarted
-                move.delivered = {}
+                move.delivered, move.requested = {}, True
             elif request.step is Step.FINISH:
                 move.finished.set()
         if request.step is Step.RELEASE:
