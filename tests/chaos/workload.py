@@ -36,7 +36,7 @@ PODS = {
 }
 POOL_PODS = ("backup", "files")
 # As in manifests/features.yaml.
-CLUSTER_IP, PARTNER_SERVER = "10.96.0.80", "172.31.0.225"
+CLUSTER_IP, PARTNER_SERVER = "10.96.0.80", "172.31.0.193"
 EGRESS_IPS = {
     "billing": ("172.31.0.100",),
     "shop": ("172.31.0.130", "172.31.0.131"),

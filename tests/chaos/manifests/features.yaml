@@ -60,7 +60,7 @@ spec:
   appliedTo: {podSelector: {matchLabels: {name: shop}}}
   externalIPPool: shop
   egressIP: 172.31.0.139
-  destinations: [{cidr: 172.31.0.224/27, except: [172.31.0.240/28]}]
+  destinations: [{cidr: 172.31.0.192/26, except: [172.31.0.240/28]}]
 ---
 apiVersion: crd.antrea.io/v1alpha1
 kind: BGPPolicy
