@@ -310,7 +310,9 @@ class Traffic:
                 async with connect(path.source, path.destination, TIMEOUT) as streams:
                     while True:
                         began = time.monotonic()
-                        await _request(streams, path.url, STALL_LIMIT if established else TIMEOUT)
+                        _, client = await _request(streams, path.url, STALL_LIMIT if established else TIMEOUT)
+                        if Needs.STRICT_EGRESS in path.route.needs and client not in path.seen_as:
+                            self._observe(path, Symptom.WRONG_ANSWER, f"an open connection has {client}")
                         established, self.last_answered[path.name] = True, began
                         await asyncio.sleep(0.5)
             except (OSError, EOFError) as error:
