@@ -55,11 +55,12 @@ def find_leftovers(ovs_run_dir: Path) -> list[str]:
 
 def remove_leftovers(ovs_run_dir: Path) -> None:
     """Remove the leftovers. They include upstream's Node policies, so this agent's must be enforced first."""
-    remove_chains(_is_leftover)
     # Upstream adds these chains to every host, and this agent only to those whose firewall needs them.
+    # They go first: once they stop leading to upstream's policies, a running agent rewrites them.
     for backend, _, _ in find_chains(lambda table, chain: table == "filter" and chain in OWN_CHAINS):
         if unneeded := backend.read().unneeded_chains():
             backend.remove(unneeded)
+    remove_chains(_is_leftover)
     for table in _NFTABLES.intersection(list_tables()):
         delete_table(*table)
     _remove_routing()
