@@ -21,7 +21,7 @@ import yaml
 from agent.core.nodes.objects import WIREGUARD_ANNOTATION
 from agent.features.encryption.ipsec.ports import port_name
 from agent.net.wellknown import FLOWTABLE
-from client.resources import CONFIG_MAPS, EGRESSES, EXTERNAL_IP_POOLS, NODES, SECRETS
+from client.resources import CONFIG_MAPS, EGRESSES, EXTERNAL_IP_POOLS, NODES, PODS, SECRETS
 from lab import apply
 from lab.addressing import OUTSIDE
 from lab.bootstrap import kubeadm_config
@@ -135,6 +135,10 @@ def runs_in_containers(cluster: Cluster, overlay: str, kind: str, mode: str) -> 
             assert answers(connection)
         assert cluster.underlay.seen() == {kind}
         pod.probe()
+        # The lab's agent has another directory of address files, and would allocate this Pod's IP again.
+        cluster.api(lambda client: client.delete(PODS.path(overlay, "default")))
+        detached = rf"Detached container \w+ \(default/{overlay}\)"
+        wait_until(lambda: re.search(detached, pod.log("antrea-agent")), timeout=PATIENCE)
 
 
 def test_ipsec_with_certificates_in_geneve(cluster: Cluster) -> None:
