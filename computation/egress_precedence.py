@@ -94,7 +94,7 @@ def _contests(candidates: list[Candidate], version: int) -> Iterator[tuple[str, 
         for cidr, exceptions in candidate.destinations:
             claimants.setdefault(cidr, []).append((candidate.name, exceptions))
     chains: list[list[IPNetwork]] = []  # each prefix, after those that enclose it
-    uncovered = {prefix: prefix.num_addresses for prefix in table}  # addresses that no longer prefix has
+    uncovered = {prefix: prefix.num_addresses for prefix in table}  # addresses outside its nested prefixes
     chain: list[IPNetwork] = []
     for prefix in sorted(table, key=lambda each: (int(each.network_address), each.prefixlen)):
         chain = [each for each in chain if prefix.network_address in each]

@@ -194,7 +194,7 @@ def check_ipsec_key(kube: Kube, settings: Settings) -> None:
 
 
 def warn_about_egresses(kube: Kube, settings: Settings, progress: Progress) -> None:
-    """Say that noEncap has a tunnel for Egress, and name the stored Egresses that have no effect so far."""
+    """Say that noEncap has a tunnel for Egress, and name the stored Egresses that have no Node."""
     if not settings.egress_in_no_encap:
         return
     progress(
