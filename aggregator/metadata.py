@@ -12,9 +12,9 @@ import msgspec
 from apis.flow.record import Flow, FlowType
 from apis.kubernetes.meta import IdentityMeta
 from client.errors import ApiError
+from client.informer import Informer
 from client.resources import CONFIG_MAPS, NAMESPACES
 from client.rest import RestClient
-from client.table import Table
 
 REMEMBERED_SECONDS = 300.0  # a pod's last records come after its end
 _INTER_NODE, _TO_EXTERNAL = FlowType.INTER_NODE.value, FlowType.TO_EXTERNAL.value
@@ -84,9 +84,9 @@ class Metadata:
     def __init__(self, cluster: str) -> None:
         self.cluster = cluster
         self.with_labels = self.with_uids = False
-        self.pods = Table("Pod", _pod)
-        self.nodes = Table("Node", _uid)
-        self.services = Table("Service", _uid)
+        self.pods = Informer("Pod", _pod)
+        self.nodes = Informer("Node", _uid)
+        self.services = Informer("Service", _uid)
         self.pods.on_object(self._changed)
         self._holders: dict[str, list[Pod]] = {}  # by address, the newest first
         self._gone: deque[tuple[float, Pod]] = deque()

@@ -133,6 +133,7 @@ MODULES: dict[str, str] = {
     "apiserver.documents.fielderrors": "apis.validation.fielderrors",
     "apiserver.documents.formats": "apis.validation.formats",
     "apiserver.pace": "runtime.pace",
+    "client.table": "client.informer",
     "computation.outsiders": "computation.nonpod_members",
     "computation.reachability.deciding": "computation.deprecated_sampling",
     "computation.whatif.ports": "computation.deprecated_sampling",
@@ -412,9 +413,13 @@ NAMES: dict[str, dict[str, str]] = {
     "apiserver.webhooks.limits": {"Holding": "BodyBudget", "Stay": "Reservation"},
     "apiserver.webhooks.workerprocess": {"apart": "run_in_subprocess"},
     "client.controller": {"Whereabouts": "ControllerLocation"},
+    "client.informer": {
+        "AT_ONCE": "compat.constants:TABLE_BATCH_SIZE",
+        "Part.tell": "notify",
+        "Table": "Informer",
+    },
     "client.leaderelection.leader_tasks": {"Duties": "LeaderTasks"},
     "client.listing": {"ListMeta": "apis.kubernetes.meta:ListMeta"},
-    "client.table": {"AT_ONCE": "compat.constants:TABLE_BATCH_SIZE", "Part.tell": "notify"},
     "computation.deprecated_sampling": {"Asked": "RuleObserver", "Ends.everybody": "all_bits"},
     "computation.groups": {
         "Reach": "PolicySpan",

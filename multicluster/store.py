@@ -14,9 +14,9 @@ from typing import Any, Generic, TypeVar
 import msgspec
 
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.resources import Resource
 from client.rest import RestClient
-from client.table import Table
 from runtime.backoff import Backoff
 from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
 
@@ -75,8 +75,8 @@ def _snapshot(raw: bytes | msgspec.Raw) -> Snapshot:
     )
 
 
-class Cache(Table[T]):
-    """A Table whose first list can be awaited."""
+class Cache(Informer[T]):
+    """A Informer whose first list can be awaited."""
 
     def __init__(self, kind: str, read: Callable[[bytes | msgspec.Raw], T | None]) -> None:
         super().__init__(kind, read)

@@ -8,10 +8,10 @@ from typing import Any
 
 import msgspec
 
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES, EXTERNAL_IP_POOLS, SERVICES
 from client.rest import RestClient
-from client.table import Table
 from lab.errors import LabError
 from lab.nodes import surroundings
 from lab.nodes.netns import path_of
@@ -29,7 +29,7 @@ class Outside:
         self._nodes = nodes
         self._changed = asyncio.Event()
         self._there: set[Gateway | LoadBalancerRoute] = set()
-        self._tables = [Table(resource.plural, _decode) for resource in _RESOURCES]
+        self._tables = [Informer(resource.plural, _decode) for resource in _RESOURCES]
         self._reflectors = [
             Reflector(client, resource.path(), table, optional=True)
             for resource, table in zip(_RESOURCES, self._tables, strict=True)

@@ -14,7 +14,7 @@ from aggregator.correlation import Correlator
 from aggregator.incidents import Incidents
 from aggregator.metadata import REMEMBERED_SECONDS, Metadata
 from apis.flow.record import EndReason, Flow, FlowType, RuleAction
-from client.table import Table
+from client.informer import Informer
 from tests.aggregator.records import DESTINATION, SOURCE, START, from_destination, from_source, record, whole
 
 both_orders = pytest.mark.parametrize("order", [1, -1])
@@ -124,7 +124,7 @@ def test_a_full_table_hands_its_oldest_on() -> None:
     assert (len(bench.table.connections), bench.incidents.counts["evicted"]) == (3, 2)
 
 
-async def listed(table: Table, *objects: object) -> None:
+async def listed(table: Informer, *objects: object) -> None:
     await table.list_started()
     await table.list_page([msgspec.Raw(msgspec.json.encode(each)) for each in objects])
     await table.list_finished()

@@ -15,7 +15,7 @@ import msgspec
 from agent.core.services import checks
 from agent.core.services.objects import Service
 from agent.net.model import IPAddress, IPNetwork
-from client.table import Table
+from client.informer import Informer
 
 LARGEST = {4: 12, 6: 108}  # prefix lengths
 
@@ -41,11 +41,11 @@ class ClusterIPs:
 
     def __init__(self, configured: Iterable[IPNetwork] = ()) -> None:
         """Start with ``configured``, the Service CIDRs from the agent's configuration."""
-        self.ranges: Table[tuple[IPNetwork, ...]] = Table("ServiceCIDR", read_service_cidr)
+        self.ranges: Informer[tuple[IPNetwork, ...]] = Informer("ServiceCIDR", read_service_cidr)
         self._configured = frozenset(configured)
         self._declared = self._configured
         self._guessed: frozenset[IPNetwork] = frozenset()
-        self._services: Table[Service] | None = None
+        self._services: Informer[Service] | None = None
         self._listeners: list[Callable[[], None]] = []
         self.ranges.on_change(self._declare)
 
@@ -56,7 +56,7 @@ class ClusterIPs:
     def on_change(self, listener: Callable[[], None]) -> None:
         self._listeners.append(listener)
 
-    def follow(self, services: Table[Service]) -> None:
+    def follow(self, services: Informer[Service]) -> None:
         self._services = services
         services.on_object(lambda _, __, now: self.note(now.cluster_ips if now is not None else ()))
 

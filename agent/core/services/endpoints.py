@@ -11,15 +11,15 @@ from collections.abc import Callable, Collection
 
 from agent.core.services.slices import SERVICE_LABEL, Slice, endpoints_of, read_slice
 from apis.kubernetes.endpoints import entry_nodes
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
-from client.table import Table
 
 MOST_NAMES = 100  # in a selector; beyond that, all EndpointSlices are watched
 
 
-class EndpointSlices(Table[Slice]):
+class EndpointSlices(Informer[Slice]):
     """A cache of EndpointSlices, which ``run`` keeps up to date."""
 
     def __init__(self, client: RestClient, *, everything: bool) -> None:

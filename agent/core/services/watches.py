@@ -12,10 +12,10 @@ from agent.core.services.endpoints import EndpointSlices
 from agent.core.services.objects import Service, read_service
 from agent.net.model import IPAddress, IPNetwork
 from client.controller import SERVICE as CONTROLLER
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import SERVICE_CIDRS, SERVICES
 from client.rest import RestClient
-from client.table import Table
 from runtime.tasks import Supervisor
 
 
@@ -33,7 +33,7 @@ class ServiceWatches:
         ``service_cidrs`` are the configured Service CIDRs.
         """
         self._client = client
-        self.services: Table[Service] = Table("Service", read_service)
+        self.services: Informer[Service] = Informer("Service", read_service)
         self.cluster_ips = ClusterIPs(service_cidrs)
         self.cluster_ips.follow(self.services)
         self.endpoints = EndpointSlices(client, everything=all_endpoints)

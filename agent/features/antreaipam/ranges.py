@@ -8,10 +8,10 @@ import msgspec
 
 from apis.addresses import Range
 from apis.antrea.ippools import Spec
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import IP_POOLS
 from client.rest import RestClient
-from client.table import Table
 
 
 class _Pool(msgspec.Struct):
@@ -25,7 +25,7 @@ def _read(raw: bytes | msgspec.Raw) -> tuple[bytes, list[Range]]:
 
 class PoolRanges:
     def __init__(self, client: RestClient) -> None:
-        self._pools = Table("IPPool", _read)
+        self._pools = Informer("IPPool", _read)
         self.reflector = Reflector(client, IP_POOLS.path(), self._pools)
 
     def __contains__(self, packed: bytes) -> bool:

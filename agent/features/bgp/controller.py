@@ -26,9 +26,9 @@ from agent.features.bgp.routes import (
 )
 from agent.features.bgp.sessions import SessionMonitor
 from agent.net.wellknown import BIRD_CONFIG
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import BGP_POLICIES, NODES, SECRETS
-from client.table import Table
 from runtime.backoff import Backoff
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -58,9 +58,9 @@ class BGPController:
             resync=RESYNC,
             cooldown=0.02,
         )
-        self._policies: Table[Policy] = Table("BGPPolicy", read_policy)
-        self._node: Table[Node] = Table("Node", read_node)
-        self._secret: Table[Passwords] = Table("Secret", read_passwords)
+        self._policies: Informer[Policy] = Informer("BGPPolicy", read_policy)
+        self._node: Informer[Node] = Informer("Node", read_node)
+        self._secret: Informer[Passwords] = Informer("Secret", read_passwords)
         for source in (self._policies, self._node, self._secret, agent.nodes):
             source.on_change(self._invalidate)
         self._role_finder: RoleFinder | None = None

@@ -42,7 +42,7 @@ from agent.features.egress.usage import Usage
 from agent.host.gateway import LinkNotFound
 from agent.host.nft import NftError
 from agent.net.model import IPAddress, IPNetwork
-from client.table import Table
+from client.informer import Informer
 from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
 
@@ -56,7 +56,7 @@ class EgressController:
     def __init__(
         self,
         node: str,
-        egresses: Table[Egress],
+        egresses: Informer[Egress],
         pools: Pools,
         exceptions: ExceptCIDRs,
         groups: Groups,

@@ -46,10 +46,10 @@ from agent.features.egress.unsupported import UnsupportedMode
 from agent.host import nft
 from agent.host.localaddresses import LocalAddresses
 from agent.host.mac_mark import EARLIER_TABLE
+from client.informer import Informer
 from client.reflector import Handler, Reflector
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, SECRETS
 from client.rest import RestClient
-from client.table import Table
 from runtime import log
 from runtime.tasks import OnCrash, Supervisor
 
@@ -113,9 +113,9 @@ class ExternalIPs:
         self._handover = handover
         self._handover_time = handover.time_limit if handover else 0.0
         node = settings.node_name
-        self._keys: Table[bytes] = Table("Secret", read_key)
+        self._keys: Informer[bytes] = Informer("Secret", read_key)
         self._keys.on_change(self._update_gossip_key)
-        self._pools: Table[Pool] = Table("ExternalIPPool", read_pool)
+        self._pools: Informer[Pool] = Informer("ExternalIPPool", read_pool)
         self._pools.on_change(lambda: gossip.set_urgent(bool(self._pools.objects)))
         pools = self._pool_rings = Pools(node, self._pools, nodes, gossip)
         self.answers: dict[str, Answer] = {"/memberlist": views.memberlist(nodes, gossip)}
@@ -123,7 +123,7 @@ class ExternalIPs:
         services = watches.services.part(with_external_ip)
         self.egress: EgressController | None = None
         self._unsupported: UnsupportedMode | None = None
-        self._egresses: Table[Egress] = Table("Egress", read_egress)
+        self._egresses: Informer[Egress] = Informer("Egress", read_egress)
         self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
         exceptions = ExceptCIDRs(
             settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses

@@ -19,7 +19,7 @@ from agent.features.egress.ring import Ring
 from agent.features.egress.unassignable_ips import Refused
 from agent.net.model import IPAddress
 from apis.labels import EVERYTHING, ZONE_LABEL, Selector
-from client.table import Table
+from client.informer import Informer
 from runtime import log
 
 logger = log.get(__name__)
@@ -60,7 +60,7 @@ class _Rings(NamedTuple):
 class Pools:
     """Caches the pools' hash rings and updates them incrementally."""
 
-    def __init__(self, node: str, table: Table[Pool], nodes: Nodes, memberlist: Memberlist) -> None:
+    def __init__(self, node: str, table: Informer[Pool], nodes: Nodes, memberlist: Memberlist) -> None:
         self.node = node
         self.table = table
         self.occupied = ReservedIPs((nodes.known or {}).values())

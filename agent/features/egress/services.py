@@ -25,9 +25,9 @@ from agent.features.egress.ring import Ring
 from agent.host.gateway import LinkNotFound
 from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Part
 from client.resources import NODES
 from client.rest import RestClient
-from client.table import Part
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 

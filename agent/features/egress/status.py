@@ -25,9 +25,9 @@ from apis.antrea.egresses import Address, Assignment, EgressStatus
 from apis.kubernetes.meta import Condition
 from client.errors import ApiError, ConnectionFailed
 from client.events import Subject, event
+from client.informer import Informer
 from client.resources import EGRESSES
 from client.rest import RestClient
-from client.table import Table
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
@@ -145,7 +145,7 @@ class Reporter:
         self,
         client: RestClient,
         node: str,
-        egresses: Table[Egress],
+        egresses: Informer[Egress],
         sees_majority: Callable[[], bool],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:

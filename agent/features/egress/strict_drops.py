@@ -22,7 +22,7 @@ from agent.features.egress.mark_flows import route_priority
 from agent.features.egress.parts import Groups
 from agent.net.model import IPNetwork
 from apis.egress_routes import ALL_DESTINATIONS, EVERYWHERE, Candidate, routing_table
-from client.table import Table
+from client.informer import Informer
 from runtime.workqueue import ReconcileLoop
 
 _EXCEPTED = 130  # above each ``route_priority``, and below the routes to Pods
@@ -34,7 +34,7 @@ class StrictDrops:
     def __init__(
         self,
         programmer: FlowProgrammer,
-        egresses: Table[Egress],
+        egresses: Informer[Egress],
         exceptions: ExceptCIDRs,
         groups: Groups,
         interfaces: InterfaceStore,

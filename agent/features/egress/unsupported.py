@@ -11,9 +11,9 @@ from agent.features.egress.parts import Groups
 from agent.features.egress.pools import ALL_NODES, Pools
 from agent.features.egress.status import Report, Reporter
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.resources import NODES
 from client.rest import RestClient
-from client.table import Table
 from runtime.workqueue import ReconcileLoop
 
 _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited to 256 KiB
@@ -25,7 +25,7 @@ class UnsupportedMode:
     def __init__(
         self,
         settings: Settings,
-        egresses: Table[Egress],
+        egresses: Informer[Egress],
         pools: Pools,
         reporter: Reporter,
         kube: RestClient,

@@ -24,9 +24,9 @@ from apis.antrea.externalnodes import INTERFACE_READY, ExternalNode, Interface
 from apis.kubernetes.meta import Condition
 from apiserver.certificates import write_private
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import EXTERNAL_NODES
-from client.table import Table
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
@@ -52,7 +52,7 @@ class ExternalNodeController:
         self._config = agent.settings.config.external_node
         self._file = agent.settings.run_dir / "external-node.json"
         self._known = _Known()
-        self._nodes = Table("ExternalNode", msgspec.json.Decoder(ExternalNode).decode)
+        self._nodes = Informer("ExternalNode", msgspec.json.Decoder(ExternalNode).decode)
         self._redirect = Redirect(agent.host, agent.switch.bridge)
         self._lifelines = ControlPlaneBypass(lambda: (agent.kube.endpoint.url, *agent.controller.urls))
         self._condition: Condition | None = None

@@ -32,9 +32,9 @@ from agent.features.flowexport.kernel import KernelConntrack, Lookups
 from agent.features.flowexport.places import AddressClassifier
 from agent.features.flowexport.tracker import Tracker
 from agent.features.flowexport.userspace import UserspaceConntrack
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import FLOW_EXPORTER_DESTINATIONS, NAMESPACES, PODS
-from client.table import Table
 from runtime import log
 from runtime.tasks import Supervisor
 from runtime.timeouts import wait_for
@@ -92,8 +92,8 @@ class Exporter:
 
         self._dialer = targets.Dialer(agent.kube, agent.services, node.name)
         self._configured = {CONFIGURED: targets.configured(self._section)} if self._section.enable else {}
-        self._objects = Table("FlowExporterDestination", targets.read_destination)
-        self._tables: list[Table[Any]] = [self._objects]
+        self._objects = Informer("FlowExporterDestination", targets.read_destination)
+        self._tables: list[Informer[Any]] = [self._objects]
         self._running: dict[str, tuple[Destination, asyncio.Task[None]]] = {}
         self._wake = asyncio.Event()
         self._objects.on_change(self._want)

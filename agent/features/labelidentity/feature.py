@@ -22,9 +22,9 @@ from agent.datapath.pipeline.cookies import Category
 from agent.features.labelidentity.objects import read_id, read_metadata
 from agent.net.model import PodInterface
 from apis.multicluster.identities import UNKNOWN_ID, label_hash, normalized_label
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import LABEL_IDENTITIES, NAMESPACES, PODS
-from client.table import Table
 from runtime.pace import paced
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -43,8 +43,8 @@ class LabelIdentities(Feature):
         super().__init__(agent)
         self._programmer = agent.switch.programmer
         self._build = self._programmer.builder(Category.MULTICLUSTER)
-        self._pods, self._namespaces = Table("Pod", read_metadata), Table("Namespace", read_metadata)
-        self._identities = Table("LabelIdentity", read_id)
+        self._pods, self._namespaces = Informer("Pod", read_metadata), Informer("Namespace", read_metadata)
+        self._identities = Informer("LabelIdentity", read_id)
         self._tables = (self._pods, self._namespaces, self._identities)
         self._declared: dict[str, int] = {}  # IDs by interface name
         self._progress = asyncio.Condition()

@@ -27,7 +27,7 @@ from agent.features.multicluster.report import Reporter
 from agent.features.multicluster.wireguard import GatewayEncryption, remove_encryption, translated_address
 from agent.host.nft import NftError
 from agent.net.model import IPAddress, IPNetwork
-from client.table import Table
+from client.informer import Informer
 from runtime import log
 from runtime.errors import ConfigurationError
 from runtime.pace import paced
@@ -56,8 +56,8 @@ class GatewayController:
         self.guarded = asyncio.Event()  # the other members' ranges are known, and have their drop flows
         self.synced = asyncio.Event()
         self.loop = ReconcileLoop("multicluster", self._sync, expected=_EXPECTED, resync=60.0, cooldown=0.05)
-        self.gateways = Table("Gateway", read_gateway)
-        self.peers = Table("ClusterInfoImport", functools.partial(read_peer, config.multicluster))
+        self.gateways = Informer("Gateway", read_gateway)
+        self.peers = Informer("ClusterInfoImport", functools.partial(read_peer, config.multicluster))
         self.reporter = Reporter(agent, namespace)
         timeout = agent.settings.config.multicluster.failure_seconds
         self.failover = Failover(programmer, flows, self._report, timeout)

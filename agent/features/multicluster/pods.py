@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import PODS
 from client.rest import RestClient
-from client.table import Table
 
 
 class _Spec(msgspec.Struct, rename="camel"):
@@ -52,7 +52,7 @@ class PodLocations:
     """Watches all Pods of the cluster, but only while it is enabled."""
 
     def __init__(self, kube: RestClient, on_change: Callable[[], None]) -> None:
-        self.table: Table[Location] = Table("Pod", read_location)
+        self.table: Informer[Location] = Informer("Pod", read_location)
         self._kube = kube
         self._on_change = on_change
         self._enabled, self._disabled = asyncio.Event(), asyncio.Event()
@@ -68,4 +68,4 @@ class PodLocations:
                 watch = tasks.create_task(Reflector(self._kube, PODS.path(), self.table).run())
                 await self._disabled.wait()
                 watch.cancel()
-            self.table = Table("Pod", read_location)
+            self.table = Informer("Pod", read_location)

@@ -14,9 +14,9 @@ from agent.features.nodelatency.prober import TICK, Prober
 from agent.features.nodelatency.report import build_report
 from apis.stats.latency import MONITOR_NAME, report_interval
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import NODE_LATENCY_MONITORS, NODE_LATENCY_STATS
-from client.table import Table
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -38,7 +38,7 @@ class Monitor:
     def __init__(self, agent: Agent) -> None:
         self.prober = Prober()
         self._agent = agent
-        self._monitors = Table("NodeLatencyMonitor", _read_interval)
+        self._monitors = Informer("NodeLatencyMonitor", _read_interval)
         self._inputs_changed = asyncio.Event()
         self._reports = ReconcileLoop(
             "node-latency-report",

@@ -16,10 +16,10 @@ from agent.features.nodeportlocal.objects import Pod, read_pod, read_service
 from agent.features.nodeportlocal.rules import TABLE
 from agent.host import nft
 from agent.host.hostwatch import HostSubscription
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import PODS, SERVICES
 from client.rest import RestClient
-from client.table import Table
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
@@ -43,7 +43,7 @@ class NodePortLocal(Feature, NodePortProvider):
     def start(self, supervisor: Supervisor) -> None:
         kube, settings, watch = self.agent.kube, self.agent.settings, self.agent.host.watch
         own = supervisor.child("node-port-local")
-        services = Table("Service", read_service)
+        services = Informer("Service", read_service)
         own.start("services", Reflector(kube, SERVICES.path(), services).run)
         pods, following = pods_of(kube, settings.node_name)
         announcer, table = Announcer(kube, pods), nft.Table(TABLE)
@@ -91,6 +91,6 @@ async def remove(kube: RestClient, node: str) -> None:
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-def pods_of(kube: RestClient, node: str) -> tuple[Table[Pod], Reflector]:
-    pods = Table("Pod", read_pod)
+def pods_of(kube: RestClient, node: str) -> tuple[Informer[Pod], Reflector]:
+    pods = Informer("Pod", read_pod)
     return pods, Reflector(kube, PODS.path(), pods, field_selector=f"spec.nodeName={node}")

@@ -13,9 +13,9 @@ from agent.features.packetcapture.budget import Budget
 from agent.features.packetcapture.capture import Capture, Dependencies, condition
 from apis.antrea.packetcaptures import STARTED, PacketCapture, PacketCaptureStatus
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import PACKET_CAPTURES
-from client.table import Table
 from runtime.quota import QuotaExceeded
 from runtime.workqueue import WorkQueue
 
@@ -35,7 +35,7 @@ class CaptureController:
         self._queue = WorkQueue(
             self._reconcile, name="packetcaptures", expected=(ApiError, ConnectionFailed, OSError)
         )
-        self._table = Table("PacketCapture", msgspec.json.Decoder(PacketCapture).decode)
+        self._table = Informer("PacketCapture", msgspec.json.Decoder(PacketCapture).decode)
         self._table.on_object(lambda name, *_: self._queue.add(name))
         self._table.on_change(self._synced.set)
         self.reflector = Reflector(using.kube, PACKET_CAPTURES.path(), self._table, optional=True)

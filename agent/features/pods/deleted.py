@@ -19,9 +19,9 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import PodInterface
 from apis.kubernetes.meta import NamedObject
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import PODS
-from client.table import Table
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
 
@@ -33,7 +33,7 @@ class DeletedPods:
     def __init__(self, agent: Agent) -> None:
         self._agent, self._programmer = agent, agent.switch.programmer
         self._adopted = list(agent.interfaces)  # their Pods can be deleted before the watch begins
-        self._uids = Table("Pod", lambda raw: _decode(raw).metadata.uid)
+        self._uids = Informer("Pod", lambda raw: _decode(raw).metadata.uid)
         self._loop = ReconcileLoop("deleted-pods", self._reconcile, expected=(ProgrammerError,))
         self._uids.on_object(self._on_pod)
         self._uids.on_change(self._loop.trigger_now)

@@ -27,7 +27,7 @@ from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
 from agent.features.proxy.options import Options
 from agent.features.proxy.parts import Committer, Flows, Host
 from apis.labels import ZONE_LABEL
-from client.table import Table
+from client.informer import Informer
 from runtime import log
 from runtime.pace import Pace
 from runtime.workqueue import ReconcileLoop
@@ -55,7 +55,7 @@ class ProxyController:
         self,
         node: str,
         options: Options,
-        services: Table[Service],
+        services: Informer[Service],
         endpoints: EndpointSlices,
         nodes: NodeController,
         flows: Flows,

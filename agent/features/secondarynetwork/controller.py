@@ -29,10 +29,10 @@ from agent.features.secondarynetwork.store import Store
 from agent.host.gateway import FAMILY, link_index
 from agent.net.model import IPAddress, PodInterface
 from client.events import Subject, event
+from client.informer import Informer
 from client.listing import RawList
 from client.reflector import Reflector
 from client.resources import PODS
-from client.table import Table
 from runtime.tasks import Supervisor
 from runtime.workqueue import WorkQueue
 
@@ -49,7 +49,7 @@ class SecondaryNetworkController:
         self._attacher = Attacher(agent, self._store, self._bridge)
         self._locks = KeyedLocks()
         self._queue: WorkQueue[str] = WorkQueue(self._reconcile, name="secondary-network", expected=ERRORS)
-        self._pods = Table("Pod", read_pod)
+        self._pods = Informer("Pod", read_pod)
         self._pods.on_object(self._on_pod)
         self._reported: dict[str, set[str]] = {}  # the notes of each sandbox's current Events
 

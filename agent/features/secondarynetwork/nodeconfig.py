@@ -21,8 +21,8 @@ from agent.host.nft import NftError
 from agent.net.model import IPAddress
 from apis.antrea.agentinfos import AgentCondition
 from apis.labels import LabelSelector, Selector, literal_selector
+from client.informer import Informer
 from client.reflector import Reflector
-from client.table import Table
 from runtime import log
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -78,7 +78,7 @@ class BridgeController:
     def __init__(self, agent: Agent, interfaces: Iterable[Interface]) -> None:
         self._agent = agent
         self._bridge = SecondaryBridge(agent.switch.bridge, agent.host, interfaces)
-        self._configs = Table("AntreaNodeConfig", read_node_config)
+        self._configs = Informer("AntreaNodeConfig", read_node_config)
         self._config = UNCONFIGURED
         self._known = asyncio.Event()
         self._lock = asyncio.Lock()

@@ -19,10 +19,10 @@ from agent.net.model import IPAddress, IPNetwork, NodeConfig
 from agent.net.packet import Packet
 from apis.antrea.codec import TRACEFLOWS
 from apis.antrea.traceflows import TAGS, Phase, Traceflow
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import TRACEFLOWS as RESOURCE
 from client.rest import RestClient
-from client.table import Table
 from runtime.workqueue import ReconcileLoop
 
 # UID, tag, and whether the traced Pod has a local port. A changed key restarts the trace.
@@ -44,7 +44,7 @@ class Traceflows:
         egress_ready: Callable[[float], Awaitable[object]] | None = None,
     ) -> None:
         """Create the controller. ``service_cidrs`` returns the known ClusterIP ranges."""
-        self._table: Table[Traceflow] = Table("Traceflow", _running)
+        self._table: Informer[Traceflow] = Informer("Traceflow", _running)
         self._loop = ReconcileLoop("traceflows", self._reconcile)
         self._table.on_change(self._loop.trigger)
         self.reflector = Reflector(kube, RESOURCE.path(), self._table, optional=True)

@@ -18,9 +18,9 @@ from agent.features.trafficcontrol.objects import Control, by_precedence, read_c
 from agent.features.trafficcontrol.ports import Ports
 from agent.features.trafficcontrol.state import Binding, State
 from agent.net.model import PodInterface
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import NAMESPACES, PODS, TRAFFIC_CONTROLS
-from client.table import Table
 from runtime import log
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -37,8 +37,8 @@ class Controller:
     def __init__(self, agent: Agent) -> None:
         self._agent = agent
         self._programmer, self._bridge = agent.switch.programmer, agent.switch.bridge
-        self._controls = Table("TrafficControl", read_control)
-        self._pods, self._namespaces = Table("Pod", read_metadata), Table("Namespace", read_metadata)
+        self._controls = Informer("TrafficControl", read_control)
+        self._pods, self._namespaces = Informer("Pod", read_metadata), Informer("Namespace", read_metadata)
         self._ports = Ports(agent)
         self._events = EventReporter(agent.kube, agent.node.name)
         self._state = state.load(self._bridge)

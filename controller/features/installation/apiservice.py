@@ -12,10 +12,10 @@ from typing import NamedTuple
 import msgspec
 
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import API_SERVICES
 from client.rest import RestClient
-from client.table import Table
 from controller.features.installation.namespaces import namespace_metadata
 from runtime import log
 from runtime.backoff import Backoff
@@ -49,7 +49,7 @@ class OrphanCollector:
 
     def __init__(self, client: RestClient) -> None:
         self._client = client
-        self._unavailable = Table("APIService", _read_unavailable)
+        self._unavailable = Informer("APIService", _read_unavailable)
         self._loop = ReconcileLoop(
             "orphaned-apiservice",
             self._reconcile,

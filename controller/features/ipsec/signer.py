@@ -12,10 +12,10 @@ import msgspec
 from apis.ipsec import AUTHORITY, AUTHORITY_KEY, SIGNER
 from apiserver.issuing import create_authority
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import CONFIG_MAPS, SECRETS, SIGNING_REQUESTS
 from client.rest import RestClient
-from client.table import Table
 from controller.config.ipsec import IPsecCSRSigner
 from controller.features.ipsec import requests
 from controller.features.ipsec.authority import AUTHORITY_LIFETIME, Authority
@@ -34,8 +34,8 @@ class Signer:
     def __init__(self, kube: RestClient, namespace: str, config: IPsecCSRSigner) -> None:
         self._kube, self._namespace, self._config = kube, namespace, config
         self._authority: Authority | None = None  # once it is published
-        self._secret, self._published = Table("Secret", _data), Table("ConfigMap", _data)
-        self._open = Table("CertificateSigningRequest", _unanswered)
+        self._secret, self._published = Informer("Secret", _data), Informer("ConfigMap", _data)
+        self._open = Informer("CertificateSigningRequest", _unanswered)
         self._keeping = WorkQueue(
             self._keep_authority, name="ipsec-ca", expected=_FAILURES, complain=_log_ca_error, workers=1
         )

@@ -21,11 +21,11 @@ import msgspec
 from apis.kubernetes.meta import ObjectMeta
 from client.errors import ApiError, ConnectionFailed
 from client.events import Subject, event
+from client.informer import Informer
 from client.listing import RawList
 from client.reflector import Reflector
 from client.resources import NODES
 from client.rest import RestClient
-from client.table import Table
 from controller.config.nodeipam import Network, NodeIPAM
 from controller.features.nodeipam.cidrset import USAGE, CIDRSet
 from runtime import log
@@ -72,7 +72,7 @@ class CIDRAllocator:
         self._client, self._replica = client, replica
         self._sets = [CIDRSet(cluster, config.mask_size(cluster.version)) for cluster in config.clusters]
         self._services = config.services
-        self._nodes = Table("Node", _read_node)
+        self._nodes = Informer("Node", _read_node)
         self._reserved: dict[str, tuple[Network, ...]] = {}  # by Node UID; empty if none was free
         self._writes: WorkQueue[str] = WorkQueue(self._write, name="node-cidr", expected=_ERRORS)
 
@@ -97,7 +97,7 @@ class CIDRAllocator:
 
     async def _fence(self) -> str:
         """Invalidate earlier leaders' pending patches. Return a resourceVersion that includes the others."""
-        nodes, token = Table("Node", _read_node), ""
+        nodes, token = Informer("Node", _read_node), ""
         while True:
             page = await self._list(_PAGE, token)
             await nodes.list_page(page.items or ())

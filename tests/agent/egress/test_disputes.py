@@ -12,7 +12,7 @@ import msgspec
 from agent.features.egress import status
 from agent.features.egress.inputs import Egress, read_egress
 from agent.features.egress.status import Report, Reporter
-from client.table import Table
+from client.informer import Informer
 from client.watch import WatchFrame
 from tests.agent.egress.world import raw
 
@@ -21,12 +21,12 @@ class Api:
     """An Egress that agents write to, and follow."""
 
     def __init__(self) -> None:
-        self.tables: list[Table[Egress]] = []
+        self.tables: list[Informer[Egress]] = []
         self.writers: list[str] = []
         self.document: dict[str, Any] = {"metadata": {"name": "e", "resourceVersion": "1"}}
 
-    async def table(self) -> Table[Egress]:
-        table = Table("Egress", read_egress)
+    async def table(self) -> Informer[Egress]:
+        table = Informer("Egress", read_egress)
         await table.list_started()
         await table.list_page([raw(self.document)])
         await table.list_finished()

@@ -12,7 +12,7 @@ from agent.features.egress import status
 from agent.features.egress.inputs import read_egress
 from agent.features.egress.status import Report, Reporter
 from client.errors import ApiError
-from client.table import Table
+from client.informer import Informer
 from runtime.backoff import Backoff
 from tests.agent.egress.test_disputes import calm
 from tests.agent.egress.world import raw
@@ -27,7 +27,7 @@ class Api:
     def __init__(self) -> None:
         self.now = 0.0
         self.asked: list[str] = []
-        self.egresses = Table("Egress", read_egress)
+        self.egresses = Informer("Egress", read_egress)
         self.reporter = Reporter(self, "n1", self.egresses, lambda: True, lambda: self.now)  # type: ignore[arg-type]
 
     async def patch(self, path: str, patch: Any) -> None:

@@ -27,7 +27,7 @@ from agent.features.egress.services import with_external_ip
 from agent.features.egress.status import Report
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
 from agent.net.model import IPAddress, IPNetwork, PodInterface
-from client.table import Table
+from client.informer import Informer
 from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
 
@@ -223,10 +223,10 @@ class World:
         self.interfaces = {name: InterfaceStore() for name in NAMES}
         self.seen: dict[str, list[str]] = {}  # by pod: where its packets left, without repetitions
         self.version = 0
-        self.egresses: Table[Egress] = Table("Egress", read_egress)
-        self.pools: Table[Pool] = Table("ExternalIPPool", read_pool)
+        self.egresses: Informer[Egress] = Informer("Egress", read_egress)
+        self.pools: Informer[Pool] = Informer("ExternalIPPool", read_pool)
         self.cluster_ips = ClusterIPs()
-        self.services: Table[Service] = Table("Service", read_service)
+        self.services: Informer[Service] = Informer("Service", read_service)
         self.cluster_ips.follow(self.services)
         self.load_balancers = self.services.part(with_external_ip)
         self.refusals: dict[str, UnassignableIPReporter] = {}
@@ -298,7 +298,7 @@ class World:
             self.groups[node].egress_groups[name] = frozenset(("default", pod) for pod in pods.split())
         await self.egresses.events([WatchFrame("MODIFIED", raw(self.objects[name]))])
 
-    async def delete(self, table: Table[Any], name: str) -> None:
+    async def delete(self, table: Informer[Any], name: str) -> None:
         await table.events([WatchFrame("DELETED", raw({"metadata": {"name": name}}))])
         if table is self.egresses:
             del self.objects[name]

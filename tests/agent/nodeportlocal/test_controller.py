@@ -21,7 +21,7 @@ from agent.features.nodeportlocal import annotation, controller
 from agent.features.nodeportlocal.announcer import Announcer
 from agent.features.nodeportlocal.controller import NodePortLocal
 from agent.features.nodeportlocal.objects import ENABLED, Pod, Service, read_pod, read_service
-from client.table import Table
+from client.informer import Informer
 from client.watch import WatchFrame
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
@@ -63,8 +63,8 @@ class Host:
 
 class World:
     def __init__(self) -> None:
-        self.pods: Table[Pod] = Table("Pod", read_pod)
-        self.services: Table[Service] = Table("Service", read_service)
+        self.pods: Informer[Pod] = Informer("Pod", read_pod)
+        self.services: Informer[Service] = Informer("Service", read_service)
         self.host = Host()
         self.agent = self.new_agent()
 
@@ -77,7 +77,7 @@ class World:
             await table.list_started()
             await table.list_finished()
 
-    async def tell(self, table: Table[Any], name: str, event: str = "MODIFIED", **fields: Any) -> None:
+    async def tell(self, table: Informer[Any], name: str, event: str = "MODIFIED", **fields: Any) -> None:
         metadata = {"name": name, "namespace": "default", **fields.pop("metadata", {})}
         raw = msgspec.Raw(json.dumps({"metadata": metadata, **fields}).encode())
         await table.events([WatchFrame(event, raw)])

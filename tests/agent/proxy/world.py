@@ -18,8 +18,8 @@ from agent.features.proxy.model import BalancedPort, Changes, PortKey
 from agent.features.proxy.options import Options
 from agent.net.model import IPAddress
 from client.endpoint import Endpoint
+from client.informer import Informer
 from client.rest import RestClient
-from client.table import Table
 from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
 
@@ -70,7 +70,7 @@ class Switch:
 
 class World:
     def __init__(self, options: Options | None = None, **parts: Any) -> None:
-        self.services: Table[Service] = Table("Service", read_service)
+        self.services: Informer[Service] = Informer("Service", read_service)
         self.endpoints = EndpointSlices(RestClient(Endpoint("http://127.0.0.1")), everything=True)
         self.nodes = NodeController(NODE1, None, None, None)  # type: ignore[arg-type]
         self.switch = Switch()

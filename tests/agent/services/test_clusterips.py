@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from agent.core.services.clusterips import ClusterIPs
 from agent.core.services.objects import Service, read_service
-from client.table import Table
+from client.informer import Informer
 from client.watch import WatchFrame
 
 
@@ -52,7 +52,7 @@ def raw(name: str, **spec: object) -> msgspec.Raw:
     return msgspec.Raw(json.dumps({"metadata": {"name": name}, "spec": spec}).encode())
 
 
-async def fill(table: Table[Service] | Table[tuple[object, ...]], *objects: msgspec.Raw) -> None:
+async def fill(table: Informer[Service] | Informer[tuple[object, ...]], *objects: msgspec.Raw) -> None:
     await table.list_started()
     await table.list_page(objects)
     await table.list_finished()
@@ -61,7 +61,7 @@ async def fill(table: Table[Service] | Table[tuple[object, ...]], *objects: msgs
 async def test_each_service_cidr_stands_by_itself() -> None:
     """Two neighbours are not made one wide network with what lies between them."""
     cluster_ips = ClusterIPs()
-    services: Table[Service] = Table("Service", read_service)
+    services: Informer[Service] = Informer("Service", read_service)
     cluster_ips.follow(services)
     told: list[list[str]] = []
     cluster_ips.on_change(lambda: told.append(sorted(map(str, cluster_ips.networks))))

@@ -19,10 +19,10 @@ from agent.features.encryption.ipsec.credentials import Credentials, signing_req
 from agent.features.encryption.status import Problem
 from apis.ipsec import AUTHORITY, AUTHORITY_KEY, SIGNER, USAGE
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import CONFIG_MAPS, SIGNING_REQUESTS
 from client.rest import RestClient
-from client.table import Table
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.workqueue import ReconcileLoop, Retry
@@ -56,7 +56,7 @@ class Certificates(Collector):
     ) -> None:
         self._kube, self._namespace, self._node, self._directory = kube, namespace, node, directory
         self._changed, self._clock = changed, clock
-        self._published = Table("ConfigMap", _authorities)
+        self._published = Informer("ConfigMap", _authorities)
         self._loop = ReconcileLoop("ipsec-certificate", self._reconcile)
         self._published.on_change(self._loop.trigger_now)
         self.current: Credentials | None = None

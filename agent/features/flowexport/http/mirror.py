@@ -25,7 +25,7 @@ from agent.datapath.pipeline.undo_dnat import REQUEST, TRANSLATED_REQUESTS, undo
 from agent.features.flowexport.flows import detour
 from agent.features.flowexport.http import OFPORT
 from agent.net.model import PodInterface
-from client.table import Table
+from client.informer import Informer
 from runtime import log
 from runtime.pace import paced
 from runtime.workqueue import ReconcileLoop
@@ -53,12 +53,12 @@ def _read(raw: bytes | msgspec.Raw) -> str | None:
     return None if found is None else found[:40].lower()
 
 
-def _annotated(kind: str) -> Table[str]:
+def _annotated(kind: str) -> Informer[str]:
     def check(key: str, before: str | None, now: str | None) -> None:
         if now is not None and now not in DIRECTIONS:
             logger.error("%s %s has %s=%r: write ingress, egress or both", kind, key, ANNOTATION, now)
 
-    table = Table(kind, _read)
+    table = Informer(kind, _read)
     table.on_object(check)
     return table
 

@@ -14,10 +14,10 @@ from apis.antrea.egresses import Address, Egress, ExternalIPPool
 from apis.kubernetes.meta import Condition
 from apis.labels import Selector, literal_selector
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from client.rest import RestClient
-from client.table import Table
 from controller.core.status.writer import condition
 from controller.features.egress.aws.addresses import CAPACITY_EXCEEDED, Addresses, NotAssignable
 from controller.features.egress.aws.ec2 import EC2, EC2Error, Interface
@@ -62,9 +62,9 @@ class AWSReconciler:
         self._client = client
         self._ec2 = EC2(region)
         self._addresses = Addresses(self._ec2, Records(client, namespace), is_leader)
-        self._egresses: Table[Egress] = Table("Egress", msgspec.json.Decoder(Egress).decode)
-        self._pools = Table("ExternalIPPool", _read_pool)
-        self._nodes = Table("Node", read_node)
+        self._egresses: Informer[Egress] = Informer("Egress", msgspec.json.Decoder(Egress).decode)
+        self._pools = Informer("ExternalIPPool", _read_pool)
+        self._nodes = Informer("Node", read_node)
         self._failures: dict[IPAddress, _Failure] = {}
         self._retained: dict[str, set[IPAddress]] = {}  # by Egress UID
         self._loop = ReconcileLoop(
@@ -78,7 +78,7 @@ class AWSReconciler:
 
     async def run(self) -> None:
         """Reconcile until cancelled."""
-        tables: list[Table[Any]] = [self._egresses, self._pools, self._nodes]
+        tables: list[Informer[Any]] = [self._egresses, self._pools, self._nodes]
         try:
             async with asyncio.TaskGroup() as tasks:
                 for resource, table in zip((EGRESSES, EXTERNAL_IP_POOLS, NODES), tables, strict=True):

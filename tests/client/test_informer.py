@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from client.table import Table
+from client.informer import Informer
 from client.watch import WatchFrame
 from tests.client.kubernetes_api import nested
 
@@ -28,7 +28,7 @@ def thing(name: str, text: Any = "", **metadata: str) -> msgspec.Raw:
     return msgspec.Raw(json.dumps({"metadata": {"name": name, **metadata}, "text": text}).encode())
 
 
-async def listed(table: Table[str], *items: msgspec.Raw) -> None:
+async def listed(table: Informer[str], *items: msgspec.Raw) -> None:
     await table.list_started()
     await table.list_page(items)
     await table.list_finished()
@@ -36,7 +36,7 @@ async def listed(table: Table[str], *items: msgspec.Raw) -> None:
 
 async def test_a_table_follows_a_list_and_a_watch(caplog: pytest.LogCaptureFixture) -> None:
     told = []
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     table.on_change(lambda: told.append(dict(table.objects)))
 
     await listed(table, thing("a", "1"), thing("b", "2"))
@@ -54,7 +54,7 @@ async def test_a_table_follows_a_list_and_a_watch(caplog: pytest.LogCaptureFixtu
 
 async def test_the_end_of_the_first_list_is_told_though_it_is_empty() -> None:
     told = []
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     table.on_change(lambda: told.append(table.synced))
     part = table.part(lambda text: text)
     part.on_change(lambda: told.append(part.synced))
@@ -65,7 +65,7 @@ async def test_the_end_of_the_first_list_is_told_though_it_is_empty() -> None:
 
 async def test_each_object_that_changes_is_told_with_what_it_was() -> None:
     told: list[tuple[str, str | None, str | None]] = []
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     table.on_object(lambda *change: told.append(change))
     await listed(table, thing("a", "1", namespace="n"), thing("b", "2"), thing("empty"))
     await table.events([WatchFrame("MODIFIED", thing("b", "3")), WatchFrame("MODIFIED", thing("b", "3"))])
@@ -81,7 +81,7 @@ async def test_each_object_that_changes_is_told_with_what_it_was() -> None:
 
 async def test_who_reads_a_part_does_not_hear_of_the_rest() -> None:
     told = []
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     part = table.part(lambda text: int(text) // 10 or None)
     part.on_change(lambda: told.append(dict(part.objects)))
     await listed(table, thing("a", "1"), thing("b", "20"))
@@ -91,14 +91,14 @@ async def test_who_reads_a_part_does_not_hear_of_the_rest() -> None:
 
 
 async def test_a_deleted_object_does_not_stand_in_for_a_successor_that_cannot_be_used() -> None:
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     await listed(table, thing("a", "1", uid="first"), thing("b", "2", uid="same"))
     await listed(table, thing("a", "bad", uid="second"), thing("b", "bad", uid="same"))
     assert table.objects == {"b": "2"}
 
 
 async def test_an_object_that_is_nested_too_deeply_for_python_comes_and_goes() -> None:
-    table = Table("Thing", read)
+    table = Informer("Thing", read)
     deep = msgspec.Raw(nested({"metadata": {"name": "a"}, "text": "1"}, 5000))
     await listed(table, deep)
     assert table.objects == {"a": "1"}

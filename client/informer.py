@@ -1,6 +1,6 @@
 """A shared informer cache for the objects of one kind.
 
-reflector ─▶ Table ─┬▶ on_object: each change, with the old and new value
+reflector ─▶ Informer ─┬▶ on_object: each change, with the old and new value
                     ├▶ on_change: once per batch
                     └▶ part: a filtered view
 """
@@ -28,7 +28,7 @@ S = TypeVar("S")
 _decode_name = msgspec.json.Decoder(NamedObject).decode
 
 
-class Table(Generic[T]):
+class Informer(Generic[T]):
     """Caches the objects that a ``client.reflector.Reflector`` delivers.
 
     ``read`` converts an object to the cached value, or None to omit it. If it raises ValueError, the previous
@@ -122,7 +122,7 @@ class Table(Generic[T]):
 
 
 class Part(Generic[S]):
-    """A view from ``Table.part``. Its listeners run only when the view changes."""
+    """A view from ``Informer.part``. Its listeners run only when the view changes."""
 
     def __init__(self, synced: Callable[[], bool]) -> None:
         self.objects: dict[str, S] = {}
