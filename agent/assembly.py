@@ -117,6 +117,8 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
         first_start=not (has_run or policies.disk.has_state),
     )
     supervisor.on_close("the local API", api.close)
+    supervisor.start("local-pods", agent.local_pods.run)
+    supervisor.start("namespaces", agent.namespaces.run)
     if not settings.external:
         await agent.local_addresses.refresh()
         supervisor.start("local-addresses", agent.local_addresses.run)

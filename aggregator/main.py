@@ -71,11 +71,10 @@ class Aggregator:
         self._collecting = False
 
     async def start(self, supervisor: Supervisor, certificates: Certificates) -> None:
-        pods, listed = self._pipeline.metadata.pods, asyncio.Event()
-        pods.on_change(listed.set)
+        pods = self._pipeline.metadata.pods
         supervisor.start("pods", Reflector(self._kube, PODS.path(), pods).run)
         await self._listen(supervisor)
-        await listed.wait()
+        await pods.wait_synced()
         supervisor.on_close("collectors and sinks", self._parts.close)
         await self._parts.apply(self._config, self._identity)
         supervisor.start("pipeline", self._pipeline.run)

@@ -391,6 +391,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "antctl.whatif.change": _sampling("NOT_COMPARED"),
     "antctl.whatif.printing": _sampling("reason"),
+    "antctl.ui.cluster.watches": {"logger": "client.informer:logger"},
     "apis.antrea.egresses": {"EgressMeta": "apis.kubernetes.meta:TimestampedMeta"},
     "apis.antrea.packetcaptures": {"PacketCaptureMeta": "apis.kubernetes.meta:TimestampedMeta"},
     "apis.antrea.supportbundles": {"CollectionMeta": "apis.kubernetes.meta:TimestampedMeta"},
@@ -466,7 +467,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Pump": "BatchProcessor",
         "SLICE": "runtime.pace:SLICE_SECONDS",
     },
-    "controller.core.informers.inputs": {"Several": "FanOutHandler"},
+    "controller.core.informers.inputs": {
+        "Several": "client.sharedwatch:FanOutHandler",
+        "FanOutHandler": "client.sharedwatch:FanOutHandler",
+    },
     "controller.core.informers.objects": {
         "parsed": "controller.features.egress.externalips.pool:parsed",
         "IsGone": "controller.features.egress.externalips.known_pools:IsGone",
@@ -523,6 +527,11 @@ NAMES: dict[str, dict[str, str]] = {
     "lab.probing.attempts": {"judge_answer": "classify_reply", "judge_error": "classify_error"},
     "lab.supervisor.plan": {"of_installation": "with_virtualenv"},
     "lab.supervisor.process": {"only_supervisor": "lock_lab"},
+    "multicluster.store": {
+        "Cache": "client.informer:Informer",
+        "Index": "client.informer:Index",
+        "T": "client.informer:T",
+    },
     "runtime.garbage": {"keep_collections_short": "configure_gc"},
     "runtime.memoryfile": {"holding": "temporary_path"},
     "runtime.pace": {

@@ -8,11 +8,12 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
+from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import Resource
 from client.rest import RestClient
 from multicluster.config import MultiClusterConfig
-from multicluster.store import Cache, Store
+from multicluster.store import Store
 from runtime.backoff import Backoff
 
 T = TypeVar("T")
@@ -40,13 +41,13 @@ class Context:
         self._watch(client or self.kube, resource.path(namespace=namespace), store)
         return store
 
-    def cache(self, resource: Resource, read: Callable[[bytes | msgspec.Raw], T | None]) -> Cache[T]:
+    def cache(self, resource: Resource, read: Callable[[bytes | msgspec.Raw], T | None]) -> Informer[T]:
         """Watch a resource of this cluster, keeping only what ``read`` returns."""
-        cache = Cache(resource.plural, read)
+        cache = Informer(resource.plural, read)
         self._watch(self.kube, resource.path(), cache)
         return cache
 
-    def _watch(self, client: RestClient, path: str, cache: Cache[T]) -> None:
+    def _watch(self, client: RestClient, path: str, cache: Informer[T]) -> None:
         self._reflectors.append(Reflector(client, path, cache, backoff=Backoff(0.1, 5, reset_after=20)))
 
     async def run(self, components: Iterable[Component]) -> None:

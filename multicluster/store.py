@@ -6,10 +6,9 @@ queue its key on each event of the objects that it writes; that repairs manual c
 
 from __future__ import annotations
 
-import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -21,7 +20,6 @@ from runtime.backoff import Backoff
 from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
 
 Document = dict[str, Any]
-T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)
 
 API_ERRORS = (ApiError, ConnectionFailed)
@@ -75,45 +73,7 @@ def _snapshot(raw: bytes | msgspec.Raw) -> Snapshot:
     )
 
 
-class Cache(Informer[T]):
-    """A Informer whose first list can be awaited."""
-
-    def __init__(self, kind: str, read: Callable[[bytes | msgspec.Raw], T | None]) -> None:
-        super().__init__(kind, read)
-        self._listed = asyncio.Event()
-        self.on_change(self._listed.set)
-
-    async def wait_synced(self) -> None:
-        await self._listed.wait()
-
-
-class Index(Generic[K]):
-    """Groups a store's objects by ``key_of``, omitting None. Calls ``changed`` for each affected group."""
-
-    def __init__(
-        self, store: Store, key_of: Callable[[Snapshot], K | None], changed: Callable[[K], None]
-    ) -> None:
-        self.groups: dict[K, dict[str, Snapshot]] = {}
-        self._key_of = key_of
-        self._changed = changed
-        store.on_object(self._update)
-
-    def __getitem__(self, key: K) -> list[Snapshot]:
-        return list(self.groups.get(key, {}).values())
-
-    def _update(self, name: str, old: Snapshot | None, new: Snapshot | None) -> None:
-        before, after = (self._key_of(each) if each else None for each in (old, new))
-        if before is not None and before != after:
-            del self.groups[before][name]
-            if not self.groups[before]:
-                del self.groups[before]
-            self._changed(before)
-        if new and after is not None:
-            self.groups.setdefault(after, {})[name] = new
-            self._changed(after)
-
-
-class Store(Cache[Snapshot]):
+class Store(Informer[Snapshot]):
     """The objects of one resource. ``namespace`` is the one watched, and the default for all methods."""
 
     def __init__(self, client: RestClient, resource: Resource, kind: str, namespace: str = "") -> None:

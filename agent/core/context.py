@@ -24,7 +24,9 @@ from agent.datapath.underlay import Underlay
 from agent.host.localaddresses import LocalAddresses
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig, TunnelUse
+from client.resources import NAMESPACES, PODS
 from client.rest import RestClient
+from client.sharedwatch import SharedWatch
 from runtime import metrics
 from runtime.tasks import Supervisor
 
@@ -53,10 +55,15 @@ class Agent:
     # Each returns a condition for AntreaAgentInfo, or an empty dictionary for none.
     conditions: list[Callable[[], dict[str, str]]] = field(default_factory=list)
     local_addresses: LocalAddresses = field(init=False)
+    # Features add their informers to these watches in ``start``.
+    local_pods: SharedWatch = field(init=False)
+    namespaces: SharedWatch = field(init=False)
     own_node: OwnNode | None = None  # None on an ExternalNode
 
     def __post_init__(self) -> None:
         self.local_addresses = LocalAddresses(self.host, self.node.gateway_name)
+        self.local_pods = SharedWatch(self.kube, PODS.path(), f"spec.nodeName={self.node.name}")
+        self.namespaces = SharedWatch(self.kube, NAMESPACES.path())
 
     @property
     def takes_over(self) -> bool:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from apis.multicluster import names
 from apis.multicluster.identities import label_hash
 from apis.multicluster.stretched import is_label
+from client.informer import Index
 from multicluster.leader.context import Leader
 from multicluster.leader.identity_pool import IdentityPool
-from multicluster.store import Document, Index, Snapshot, work_queue
+from multicluster.store import Document, Snapshot, work_queue
 from runtime.pace import paced
 
 

@@ -8,9 +8,10 @@ import time
 from datetime import datetime
 
 from apis.multicluster import names
+from client.informer import Index
 from multicluster.conditions import cluster_status, condition, with_times
 from multicluster.leader.context import Leader
-from multicluster.store import Document, Index, Snapshot, annotations_of, reconcile_loop, work_queue
+from multicluster.store import Document, Snapshot, annotations_of, reconcile_loop, work_queue
 from runtime import clock, log
 
 logger = log.get(__name__)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
 from apis.multicluster import names
 from client.errors import ApiError
+from client.informer import Index
 from multicluster.leader.context import Leader
-from multicluster.store import Document, Index, Snapshot, annotations_of, work_queue
+from multicluster.store import Document, Snapshot, annotations_of, work_queue
 
 
 def _import_name(export: Snapshot) -> str | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from apis.multicluster import names
 from apis.multicluster.names import KIND_ENDPOINTS, KIND_SERVICE, KIND_SERVICE_IMPORT
+from client.informer import Index
 from computation.clusterset.exports import (
     ExportedService,
     Port,
@@ -18,7 +19,7 @@ from computation.clusterset.exports import (
 )
 from multicluster.conditions import cluster_status, condition
 from multicluster.leader.context import Leader
-from multicluster.store import Document, Index, Snapshot, work_queue
+from multicluster.store import Document, Snapshot, work_queue
 from runtime.pace import paced
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from apis.multicluster import details, guarded, names
+from client.informer import Index
 from client.resources import CLUSTER_INFO_IMPORTS, MEMBER_CLUSTER_ANNOUNCES
 from computation.clusterset.peers import NO_GATEWAY, Cluster, Decision, Networks, decide, parse_cluster
 from computation.clusterset.routes import Routes
@@ -20,7 +21,7 @@ from multicluster.member.context import Member
 from multicluster.member.exporter import Exporter
 from multicluster.member.gateways import Gateways
 from multicluster.sources import parse_cluster_export
-from multicluster.store import Document, Index, Snapshot, annotations_of, reconcile_loop, work_queue
+from multicluster.store import Document, Snapshot, annotations_of, reconcile_loop, work_queue
 from runtime import log
 
 logger = log.get(__name__)

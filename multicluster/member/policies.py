@@ -14,10 +14,11 @@ from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
 from apis.multicluster import names
 from client.errors import ApiError
 from client.events import Subject
+from client.informer import Index
 from client.resources import CLUSTER_POLICIES, EVENTS, RESOURCE_IMPORTS, TIERS
 from multicluster.conditions import cluster_status, condition
 from multicluster.member.context import Member
-from multicluster.store import Document, Index, Snapshot, annotations_of, work_queue
+from multicluster.store import Document, Snapshot, annotations_of, work_queue
 from runtime import log
 from runtime.clock import stamp
 from runtime.loopclock import loop_time

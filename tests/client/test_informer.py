@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from client.informer import Informer
+from client.informer import Index, Informer
 from client.watch import WatchFrame
 from tests.client.kubernetes_api import nested
 
@@ -104,3 +104,46 @@ async def test_an_object_that_is_nested_too_deeply_for_python_comes_and_goes() -
     assert table.objects == {"a": "1"}
     await table.events([WatchFrame("DELETED", deep)])
     assert table.objects == {}
+
+
+async def test_late_listeners_and_views_receive_cached_objects() -> None:
+    calls: list[object] = []
+    informer = Informer("Thing", read)
+    await listed(informer, thing("a", "1"))
+    informer.on_object(lambda *change: calls.append(change))
+    informer.on_change(lambda: calls.append("changed"))
+    part = informer.part(int)
+    part.on_change(lambda: calls.append(dict(part.objects)))
+    index = Index(informer, len, calls.append)
+    assert calls == [("a", None, "1"), "changed", {"a": 1}, 1]
+    assert index[1] == ["1"]
+
+
+async def test_index_moves_objects_between_groups_and_drops_empty_groups() -> None:
+    changed: list[int] = []
+    informer = Informer("Thing", read)
+    index = Index(informer, lambda text: int(text) // 10 or None, changed.append)
+    await listed(informer, thing("a", "10"), thing("b", "20"), thing("c", "3"))
+    await informer.events([WatchFrame("MODIFIED", thing("a", "21")), WatchFrame("DELETED", thing("b"))])
+    assert index.groups == {2: {"a": "21"}}
+    assert changed == [1, 2, 1, 2, 2]
+
+
+async def test_relist_reports_recreated_object_as_deleted_and_added() -> None:
+    changes: list[object] = []
+    informer = Informer("Thing", read)
+    informer.on_object(lambda _, old, new: changes.append((old, new)))
+    for uid in ("first", "first", "second"):
+        await listed(informer, thing("a", "1", uid=uid))
+    assert changes == [(None, "1"), ("1", None), (None, "1")]
+
+
+async def test_malformed_object_is_recorded_until_corrected_or_gone() -> None:
+    informer = Informer("Thing", read)
+    await listed(informer, *(thing(name, "bad") for name in ("corrected", "deleted", "unlisted")))
+    await informer.events(
+        [WatchFrame("MODIFIED", thing("corrected")), WatchFrame("DELETED", thing("deleted"))]
+    )
+    assert informer.malformed == {"unlisted": "it is bad"}
+    await listed(informer)
+    assert informer.malformed == {}

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 
 from agent.core.services.slices import SERVICE_LABEL, Slice, endpoints_of, read_slice
 from apis.kubernetes.endpoints import entry_nodes
-from client.informer import Informer
+from client.informer import Index, Informer
 from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
@@ -27,17 +27,16 @@ class EndpointSlices(Informer[Slice]):
         super().__init__("EndpointSlice", read_slice)
         self._client = client
         self._everything = everything
-        self._of: dict[str, dict[str, Slice]] = {}  # by the Service, then by the slice's key
         self._wanted: frozenset[str] = frozenset()
         self._asked: frozenset[str] = frozenset()  # Services that the watch selects
         self._listed: frozenset[str] = frozenset()  # Services whose slices are synced
         self._wake = asyncio.Event()
         self._service_listeners: list[Callable[[str], None]] = []
-        self.on_object(self._sort)
+        self._by_service = Index(self, lambda each: each.service, self._notify_service)
 
     def of(self, service: str) -> Collection[Slice]:
         """The slices of a Service (namespace/name), in no order."""
-        return self._of.get(service, {}).values()
+        return self._by_service[service]
 
     def on_service(self, listener: Callable[[str], None]) -> None:
         """Call ``listener`` with a Service's namespace/name when its slices are synced or change."""
@@ -57,26 +56,16 @@ class EndpointSlices(Informer[Slice]):
             return None
         return entry_nodes(endpoints_of(self.of(service), version), among)
 
-    def _sort(self, key: str, before: Slice | None, now: Slice | None) -> None:
-        if before is not None:
-            slices = self._of[before.service]
-            del slices[key]
-            if not slices:
-                del self._of[before.service]
-        if now is not None:
-            self._of.setdefault(now.service, {})[key] = now
-        self._notify_services({part.service for part in (before, now) if part is not None})
-
-    def _notify_services(self, services: Collection[str]) -> None:
-        for service in services:
-            for listener in self._service_listeners:
-                listener(service)
+    def _notify_service(self, service: str) -> None:
+        for listener in self._service_listeners:
+            listener(service)
 
     async def list_finished(self) -> None:
+        await super().list_finished()
         asked = self._wanted if self._everything else self._asked
         found, self._listed = asked - self._listed, asked
-        await super().list_finished()
-        self._notify_services(found)
+        for service in found:
+            self._notify_service(service)
 
     async def run(self) -> None:
         """Watch until cancelled."""

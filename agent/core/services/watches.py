@@ -16,13 +16,14 @@ from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import SERVICE_CIDRS, SERVICES
 from client.rest import RestClient
+from client.sharedwatch import SharedWatch
 from runtime.tasks import Supervisor
 
 
 class ServiceWatches:
     """The Service, EndpointSlice and ServiceCIDR watches that features share.
 
-    Subscribe before ``start``, with ``on_object``, ``part`` or ``on_service``.
+    A feature that needs other fields of Services adds an informer to ``service_watch`` in its constructor.
     """
 
     def __init__(
@@ -34,6 +35,8 @@ class ServiceWatches:
         """
         self._client = client
         self.services: Informer[Service] = Informer("Service", read_service)
+        self.service_watch = SharedWatch(client, SERVICES.path())
+        self.service_watch.add(self.services)
         self.cluster_ips = ClusterIPs(service_cidrs)
         self.cluster_ips.follow(self.services)
         self.endpoints = EndpointSlices(client, everything=all_endpoints)
@@ -48,7 +51,7 @@ class ServiceWatches:
         return found
 
     def start(self, supervisor: Supervisor) -> None:
-        supervisor.start("services", Reflector(self._client, SERVICES.path(), self.services).run)
+        supervisor.start("services", self.service_watch.run)
         supervisor.start("endpoints", self.endpoints.run)
         ranges = Reflector(self._client, SERVICE_CIDRS.path(), self.cluster_ips.ranges, optional=True)
         supervisor.start("service-cidrs", ranges.run)

@@ -34,7 +34,7 @@ from agent.features.flowexport.tracker import Tracker
 from agent.features.flowexport.userspace import UserspaceConntrack
 from client.informer import Informer
 from client.reflector import Reflector
-from client.resources import FLOW_EXPORTER_DESTINATIONS, NAMESPACES, PODS
+from client.resources import FLOW_EXPORTER_DESTINATIONS
 from runtime import log
 from runtime.tasks import Supervisor
 from runtime.timeouts import wait_for
@@ -123,22 +123,22 @@ class Exporter:
             self._start_http(supervisor)
 
     def _start_http(self, supervisor: Supervisor) -> None:
-        agent, here = self._agent, f"spec.nodeName={self._agent.node.name}"
+        agent = self._agent
         mirror, self._requests = (
             Mirror(self._programmer, agent.interfaces),
             Requests(self._tracker, self._losses),
         )
         self._tables += mirror.pods, mirror.namespaces
-        supervisor.start("pods", Reflector(agent.kube, PODS.path(), mirror.pods, field_selector=here).run)
-        supervisor.start("namespaces", Reflector(agent.kube, NAMESPACES.path(), mirror.namespaces).run)
+        agent.local_pods.add(mirror.pods)
+        agent.namespaces.add(mirror.namespaces)
         supervisor.start("mirror", mirror.run)
         supervisor.start("suricata", Listener(agent, mirror.needed, self._requests.take, self._losses).run)
 
     async def known(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE):
-                while not all(table.synced for table in self._tables):
-                    await asyncio.sleep(0.1)
+                for table in self._tables:
+                    await table.wait_synced()
 
     def _want(self) -> None:
         node, on = self._agent.node, bool(self._configured or self._objects.objects)

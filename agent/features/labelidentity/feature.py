@@ -24,7 +24,7 @@ from agent.net.model import PodInterface
 from apis.multicluster.identities import UNKNOWN_ID, label_hash, normalized_label
 from client.informer import Informer
 from client.reflector import Reflector
-from client.resources import LABEL_IDENTITIES, NAMESPACES, PODS
+from client.resources import LABEL_IDENTITIES
 from runtime.pace import paced
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -64,10 +64,9 @@ class LabelIdentities(Feature):
     def start(self, supervisor: Supervisor) -> None:
         for table in self._tables:
             table.on_change(self._loop.trigger)
-        kube, local = self.agent.kube, f"spec.nodeName={self.agent.node.name}"
-        tasks = supervisor.child("label-identities")
-        tasks.start("pods", Reflector(kube, PODS.path(), self._pods, field_selector=local).run)
-        tasks.start("namespaces", Reflector(kube, NAMESPACES.path(), self._namespaces).run)
+        self.agent.local_pods.add(self._pods)
+        self.agent.namespaces.add(self._namespaces)
+        kube, tasks = self.agent.kube, supervisor.child("label-identities")
         tasks.start("objects", Reflector(kube, LABEL_IDENTITIES.path(), self._identities, optional=True).run)
         tasks.start("reconcile", self._loop.run)
 

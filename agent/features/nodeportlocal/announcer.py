@@ -29,7 +29,7 @@ T = TypeVar("T", covariant=True)
 
 
 class WatchedTable(Protocol[T]):
-    """A watch cache of Kubernetes objects. Implemented by ``Table`` and ``Part``."""
+    """A watch cache of Kubernetes objects. Implemented by ``Informer`` and ``Part``."""
 
     @property
     def objects(self) -> Mapping[str, T]: ...

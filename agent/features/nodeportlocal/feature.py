@@ -18,8 +18,9 @@ from agent.host import nft
 from agent.host.hostwatch import HostSubscription
 from client.informer import Informer
 from client.reflector import Reflector
-from client.resources import PODS, SERVICES
+from client.resources import PODS
 from client.rest import RestClient
+from compat.deprecation import warn_renamed
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.tasks import Supervisor
@@ -38,20 +39,29 @@ class NodePortLocal(Feature, NodePortProvider):
 
     @classmethod
     async def clean_up_disabled(cls, agent: Agent) -> None:
-        await remove(agent.kube, agent.settings.node_name)
+        pods = Informer("Pod", read_pod)
+        agent.local_pods.add(pods)
+        try:
+            await clean_up(agent.kube, pods)
+        finally:
+            agent.local_pods.remove(pods)
+
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        self._services = Informer("Service", read_service)
+        agent.services.service_watch.add(self._services)
 
     def start(self, supervisor: Supervisor) -> None:
         kube, settings, watch = self.agent.kube, self.agent.settings, self.agent.host.watch
         own = supervisor.child("node-port-local")
-        services = Informer("Service", read_service)
-        own.start("services", Reflector(kube, SERVICES.path(), services).run)
-        pods, following = pods_of(kube, settings.node_name)
+        pods = Informer("Pod", read_pod)
+        self.agent.local_pods.add(pods)
         announcer, table = Announcer(kube, pods), nft.Table(TABLE)
         ports = settings.config.node_port_local.ports(settings.gates)
         self.controller = controller = Controller(
             settings.node_name,
             ports,
-            services,
+            self._services,
             pods,
             self.agent.nodes,
             table,
@@ -60,7 +70,6 @@ class NodePortLocal(Feature, NodePortProvider):
         )
         watch.follow(HostSubscription(controller.wake, tables=(table,)))
         own.start("watch", watch.start)
-        own.start("pods", following.run)
         own.start("controller", controller.run)
         own.start("announcer", announcer.run)
 
@@ -68,7 +77,7 @@ class NodePortLocal(Feature, NodePortProvider):
         return self.controller.service_name(protocol, pod_ip, node_port) if self.controller else ""
 
 
-async def remove(kube: RestClient, node: str) -> None:
+async def clean_up(kube: RestClient, pods: Informer[Pod]) -> None:
     """Remove the NodePortLocal rules and the annotations of this Node's Pods, retrying until done."""
     backoff, level = Backoff(initial=1.0, maximum=60.0), logging.WARNING
     while True:
@@ -79,18 +88,24 @@ async def remove(kube: RestClient, node: str) -> None:
             logger.log(level, "Failed to remove the unused nftables table %s: %s", TABLE, error)
             level = log.V(2)  # once is enough for a feature that is off
             await backoff.wait()
-    pods, following = pods_of(kube, node)
     announcer = Announcer(kube, pods)
     announcer.want({})
-    tasks = [asyncio.create_task(following.run()), asyncio.create_task(announcer.run())]
-    try:
+    async with asyncio.TaskGroup() as tasks:
+        writer = tasks.create_task(announcer.run())
         await announcer.complete.wait()
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        writer.cancel()
+
+
+async def remove(kube: RestClient, node: str) -> None:
+    """Deprecated: run ``clean_up`` with a watch of its own."""
+    pods, reflector = pods_of(kube, node)
+    async with asyncio.TaskGroup() as tasks:
+        watch = tasks.create_task(reflector.run())
+        await clean_up(kube, pods)
+        watch.cancel()
 
 
 def pods_of(kube: RestClient, node: str) -> tuple[Informer[Pod], Reflector]:
+    warn_renamed(f"{__name__}.pods_of", "Agent.local_pods")
     pods = Informer("Pod", read_pod)
     return pods, Reflector(kube, PODS.path(), pods, field_selector=f"spec.nodeName={node}")

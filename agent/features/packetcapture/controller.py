@@ -31,13 +31,11 @@ class CaptureController:
         self._budget = Budget(using.settings.config)
         self._captures: dict[str, Capture] = {}  # the started ones, by name
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._synced = asyncio.Event()
         self._queue = WorkQueue(
             self._reconcile, name="packetcaptures", expected=(ApiError, ConnectionFailed, OSError)
         )
         self._table = Informer("PacketCapture", msgspec.json.Decoder(PacketCapture).decode)
         self._table.on_object(lambda name, *_: self._queue.add(name))
-        self._table.on_change(self._synced.set)
         self.reflector = Reflector(using.kube, PACKET_CAPTURES.path(), self._table, optional=True)
 
     def find(self, uid: str) -> Capture | None:
@@ -46,7 +44,7 @@ class CaptureController:
     async def run(self) -> None:
         unsubscribe = self._using.interfaces.subscribe(self._on_interface)
         try:
-            await self._synced.wait()
+            await self._table.wait_synced()
             await self._restore()
             async with asyncio.TaskGroup() as self._group:
                 await self._queue.run()

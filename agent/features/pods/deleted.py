@@ -20,8 +20,6 @@ from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import PodInterface
 from apis.kubernetes.meta import NamedObject
 from client.informer import Informer
-from client.reflector import Reflector
-from client.resources import PODS
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
 
@@ -40,9 +38,7 @@ class DeletedPods:
         agent.interfaces.subscribe(self._on_interface)
 
     def start(self, supervisor: Supervisor) -> None:
-        local = f"spec.nodeName={self._agent.node.name}"
-        reflector = Reflector(self._agent.kube, PODS.path(), self._uids, field_selector=local)
-        supervisor.start("deleted-pods-watch", reflector.run)
+        self._agent.local_pods.add(self._uids)
         supervisor.start("deleted-pods", self._loop.run)
 
     def _on_pod(self, key: str, old_uid: str | None, new_uid: str | None) -> None:

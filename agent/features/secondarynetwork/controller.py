@@ -31,7 +31,6 @@ from agent.net.model import IPAddress, PodInterface
 from client.events import Subject, event
 from client.informer import Informer
 from client.listing import RawList
-from client.reflector import Reflector
 from client.resources import PODS
 from runtime.tasks import Supervisor
 from runtime.workqueue import WorkQueue
@@ -61,9 +60,7 @@ class SecondaryNetworkController:
         self._agent.interfaces.subscribe(self._on_primary)
         for interface in self._store:
             self._queue.add(interface.container_id)
-        local = f"spec.nodeName={self._agent.node.name}"
-        reflector = Reflector(self._agent.kube, PODS.path(), self._pods, field_selector=local)
-        supervisor.start("secondary-network-pods", reflector.run)
+        self._agent.local_pods.add(self._pods)
         supervisor.start("secondary-network", self._queue.run)
 
     def _on_pod(self, _key: str, _old: Pod | None, pod: Pod | None) -> None:

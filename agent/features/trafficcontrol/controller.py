@@ -20,7 +20,7 @@ from agent.features.trafficcontrol.state import Binding, State
 from agent.net.model import PodInterface
 from client.informer import Informer
 from client.reflector import Reflector
-from client.resources import NAMESPACES, PODS, TRAFFIC_CONTROLS
+from client.resources import TRAFFIC_CONTROLS
 from runtime import log
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -64,10 +64,9 @@ class Controller:
         for source in (self._controls, self._pods, self._namespaces, agent.nodes):
             source.on_change(self._loop.trigger_now)
         self._bridge.database.subscribe(self._loop.trigger)
-        local = f"spec.nodeName={agent.node.name}"
+        agent.local_pods.add(self._pods)
+        agent.namespaces.add(self._namespaces)
         supervisor.start("objects", Reflector(kube, TRAFFIC_CONTROLS.path(), self._controls).run)
-        supervisor.start("pods", Reflector(kube, PODS.path(), self._pods, field_selector=local).run)
-        supervisor.start("namespaces", Reflector(kube, NAMESPACES.path(), self._namespaces).run)
         supervisor.start("events", self._events.run)
         supervisor.start("reconcile", self._loop.run)
 

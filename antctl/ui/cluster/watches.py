@@ -9,17 +9,14 @@ from typing import Any
 
 import msgspec
 
-from apis.kubernetes.meta import ObjectMeta
 from client.errors import ApiError, ConnectionFailed, Silent
+from client.informer import KeyedInformer, tuple_key
 from client.reflector import Reflector
 from client.resources import Resource
 from client.rest import RestClient, Stream
 from client.watch import WatchFrame
-from runtime import log
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
-
-logger = log.get("antctl.ui")
 
 Key = tuple[str, str]  # namespace, name
 OVERDUE = 3.0  # seconds without a watch after which what is known no longer counts as live
@@ -55,7 +52,9 @@ class Watched:
         self.decode = decode
         self.namespaces = namespaces
         self.selectors = selectors
-        self.objects: dict[Key, Any] = {}
+        self.informer: KeyedInformer[Key, Any] = KeyedInformer(resource.full_name, decode, tuple_key)
+        self.informer.on_object(self._changed)
+        self.objects = self.informer.objects
         self.version = 0
         self.on_change: Callable[[Key, Any], None] = lambda key, value: None
         self._scopes: list[_Scope] = []  # the whole cluster first
@@ -83,12 +82,9 @@ class Watched:
 
     def put(self, key: Key, value: Any) -> None:
         """Store an object, or delete it if the value is None."""
-        if self.objects.get(key) == value:
-            return
-        if value is None:
-            del self.objects[key]
-        else:
-            self.objects[key] = value
+        self.informer.put(key, value)
+
+    def _changed(self, key: Key, _old: Any, value: Any) -> None:
         self.version += 1
         self.on_change(key, value)
         self.changes.tell()
@@ -110,13 +106,6 @@ class Watched:
 
 class _Forbidden(Exception):
     """Stops a reflector after a 403, which it would otherwise retry too soon."""
-
-
-class _Named(msgspec.Struct):
-    metadata: ObjectMeta
-
-
-_named = msgspec.json.Decoder(_Named).decode
 
 
 class _Scope(RestClient):
@@ -193,7 +182,7 @@ class _Scope(RestClient):
         self._listed = set()
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        self._listed.update(map(self._take, items))
+        self._listed.update(map(self._watched.informer.update, items))
         await asyncio.sleep(0)
 
     async def list_finished(self) -> None:
@@ -204,14 +193,4 @@ class _Scope(RestClient):
         self._watched.changes.tell()
 
     async def events(self, events: Sequence[WatchFrame]) -> None:
-        for event in events:
-            self._take(event.object, gone=event.type == "DELETED")
-
-    def _take(self, raw: bytes | msgspec.Raw, gone: bool = False) -> Key:
-        meta = _named(raw).metadata
-        key = meta.namespace, meta.name
-        try:
-            self._watched.put(key, None if gone else self._watched.decode(raw))
-        except msgspec.ValidationError as error:
-            logger.warning("%s %r cannot be read: %s", self._watched.resource.full_name, meta.name, error)
-        return key
+        await self._watched.informer.events(events)

@@ -16,8 +16,8 @@ import msgspec
 
 from apis.envelope import WatchFrame
 from apis.kubernetes.codec import Malformed
-from apis.kubernetes.meta import IdentityMeta, NamedObject
-from client.nesting import decoded, shallow
+from client.informer import identity_of
+from client.nesting import shallow
 from runtime import log, metrics
 from runtime.pace import Pace
 from runtime.quota import Usage
@@ -141,9 +141,6 @@ class _Undecoded(Malformed, frozen=True):
     uid: str
 
 
-_decode_name = msgspec.json.Decoder(NamedObject).decode
-
-
 class Input:
     """The reflector handler of one resource. ``decode`` turns raw JSON into a value with ``metadata``."""
 
@@ -196,7 +193,7 @@ class Input:
             if pace.due():
                 await pace.yield_to_loop()
             if event.type == "DELETED":
-                metadata = _metadata_of(event.object)
+                metadata = identity_of(event.object)
                 if metadata.name:
                     self._forget((metadata.namespace, metadata.name))
             elif event.type in ("ADDED", "MODIFIED"):
@@ -210,7 +207,7 @@ class Input:
             except RecursionError:
                 return self._decode(shallow(raw))
         except (msgspec.MsgspecError, ValueError, UnicodeDecodeError, RecursionError) as error:
-            metadata = _metadata_of(raw)
+            metadata = identity_of(raw)
             return _Undecoded(self.noun, metadata.namespace, metadata.name, str(error), metadata.uid)
 
     def _learn(self, value: Any, listed: bool = False) -> None:
@@ -263,34 +260,3 @@ class Input:
             self.malformed[key] = reason
         name = "/".join(filter(None, key))
         logger.warning("%s %s is malformed and skipped: %s", self.noun, name, reason)
-
-
-class FanOutHandler:
-    """Forwards one watch's events to several handlers."""
-
-    def __init__(self, handlers: Sequence[Input]) -> None:
-        self._handlers = handlers
-
-    async def list_started(self) -> None:
-        for handler in self._handlers:
-            await handler.list_started()
-
-    async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        for handler in self._handlers:
-            await handler.list_page(items)
-
-    async def list_finished(self) -> None:
-        for handler in self._handlers:
-            await handler.list_finished()
-
-    async def events(self, events: Sequence[WatchFrame]) -> None:
-        for handler in self._handlers:
-            await handler.events(events)
-
-
-def _metadata_of(raw: bytes | msgspec.Raw) -> IdentityMeta:
-    """Decode an object's metadata; it is empty if decoding fails."""
-    try:
-        return decoded(_decode_name, raw).metadata
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return IdentityMeta()

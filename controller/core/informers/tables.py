@@ -15,28 +15,32 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
+from apis.kubernetes.meta import IdentityMeta
 from apiserver.errors import unavailable
+from client.informer import KeyedInformer, string_key, tuple_key
 from client.reflector import Reflector
 from client.resources import Resource
-from controller.core.informers.inputs import Input, Key, Operation, Queue
+from controller.core.informers.inputs import MALFORMED, Key, logger
 
 Value = TypeVar("Value")
 Listener = Callable[[Key, Value | None, Value | None], None]  # an object's old and new value
 
 
-class _ImmediateQueue(Queue):
-    """Applies each operation immediately instead of queueing it."""
+class _Informer(KeyedInformer[Key, Value]):
+    """Counts and logs malformed objects as the computation's inputs do."""
 
-    def __init__(self, apply: Callable[[Operation], None]) -> None:
-        super().__init__()
-        self._apply = apply
+    def __init__(self, plural: str, kind: str, read: Callable[[bytes | msgspec.Raw], Value | None]) -> None:
+        super().__init__(kind, read, tuple_key)
+        self._plural = plural
 
-    def put(self, operation: Operation) -> None:
-        self._apply(operation)
+    def _report_malformed(self, identity: IdentityMeta, reason: str) -> None:
+        MALFORMED.labels(self._plural).inc()
+        if self.malformed.get(tuple_key(identity)) != reason:
+            logger.warning("%s %s is malformed and skipped: %s", self._kind, string_key(identity), reason)
 
 
 class Table(Generic[Value]):
-    """Caches the objects of one resource, each reduced to a value.
+    """An informer of one resource that rejects reads until it is synced.
 
     Objects are decoded into the partial struct ``shape``, whose ``metadata`` has IdentityMeta's fields.
     ``reduce`` returns the value to keep, or None to skip the object. Override ``changed`` to maintain an
@@ -48,11 +52,9 @@ class Table(Generic[Value]):
     ) -> None:
         self.resource = resource
         self.kind = kind
-        self.input = Input(
-            resource.plural, kind, msgspec.json.Decoder(shape).decode, _ImmediateQueue(self._operation)
-        )
-        self._reduce = reduce
-        self._values: dict[Key, Value] = {}
+        decode = msgspec.json.Decoder(shape).decode
+        self.input = _Informer[Value](resource.plural, kind, lambda raw: reduce(decode(raw)))
+        self.input.on_object(self._notify)
         self._reflector: Reflector | None = None
         self._listeners: list[Listener[Value]] = []
 
@@ -61,7 +63,7 @@ class Table(Generic[Value]):
         """Whether the cache is synced. A resource that is not served counts as synced and empty."""
         if self._reflector is not None and self._reflector.unlisted:
             return self.missing
-        return self.input.listed or self.missing
+        return self.input.synced or self.missing
 
     @property
     def missing(self) -> bool:
@@ -72,12 +74,12 @@ class Table(Generic[Value]):
     def objects(self) -> Mapping[Key, Value]:
         """The values by (namespace, name). Raises StatusError (503) while the cache is not synced."""
         self.require()
-        return {} if self.missing else self._values
+        return {} if self.missing else self.input.objects
 
     @property
     def heard(self) -> Mapping[Key, Value]:
         """The values received so far by (namespace, name), even if the cache is not synced."""
-        return self._values
+        return self.input.objects
 
     def require(self) -> None:
         """Raise StatusError (503) if the cache is not synced."""
@@ -102,13 +104,7 @@ class Table(Generic[Value]):
     def changed(self, key: Key, old: Value | None, new: Value | None) -> None:
         """Hook called when an object is added, updated or deleted (``new`` is None)."""
 
-    def _operation(self, operation: Operation) -> None:
-        new = None if operation.value is None else self._reduce(operation.value)
-        old = self._values.get(operation.key)
-        if new is None:
-            self._values.pop(operation.key, None)
-        else:
-            self._values[operation.key] = new
-        self.changed(operation.key, old, new)
+    def _notify(self, key: Key, old: Value | None, new: Value | None) -> None:
+        self.changed(key, old, new)
         for listener in self._listeners:
-            listener(operation.key, old, new)
+            listener(key, old, new)

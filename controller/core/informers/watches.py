@@ -12,10 +12,11 @@ from typing import Any, TypeVar
 
 from apis.kubernetes.codec import Codec
 from apis.kubernetes.protobuf import ListCodec
-from client.reflector import Reflector
+from client.reflector import Handler, Reflector
 from client.resources import Resource
 from client.rest import RestClient
-from controller.core.informers.inputs import FanOutHandler, Input, Key, Queue
+from client.sharedwatch import FanOutHandler
+from controller.core.informers.inputs import Input, Key, Queue
 from controller.core.informers.tables import Table
 from runtime.backoff import Backoff
 
@@ -96,14 +97,13 @@ class _Consumers:
         self.required = False
 
     def reflector(self, client: RestClient, resource: Resource) -> Reflector:
-        handlers = [table.input for table in self.tables]
+        handlers: list[Handler] = [table.input for table in self.tables]
         if self.input is not None:
             handlers.append(self.input)
-        [handler] = handlers if len(handlers) == 1 else [FanOutHandler(handlers)]
         reflector = Reflector(
             client,
             resource.path(),
-            handler,
+            FanOutHandler(handlers),
             take_messages=None if self.tables else self._take_messages(),
             backoff=None if self.required else Backoff(initial=0.1, maximum=MISSING_SECONDS, reset_after=20),
             optional=not self.required,

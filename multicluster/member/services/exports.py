@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from apis.multicluster import names
 from apis.multicluster.names import KIND_ENDPOINTS, KIND_SERVICE
+from client.informer import Index
 from computation.clusterset.exports import MAX_ENDPOINTS, Subject
 from computation.clusterset.merge import merge
 from multicluster.conditions import condition, with_times
@@ -21,7 +22,7 @@ from multicluster.member.services.local import (
     read_service,
     service_payload,
 )
-from multicluster.store import Document, Index, Snapshot, annotations_of, labels_of, work_queue
+from multicluster.store import Document, Snapshot, annotations_of, labels_of, work_queue
 from runtime.pace import paced
 
 

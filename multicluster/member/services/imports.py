@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from apis.multicluster import names
 from client.errors import ApiError
+from client.informer import Index
 from client.resources import Resource
 from computation.clusterset.exports import ExportedEndpoints, Subject, Subsets
 from computation.clusterset.merge import MergedService, map_ports, merge, select
@@ -23,7 +24,6 @@ from multicluster.member.services.exports import ServiceExporter
 from multicluster.member.services.local import read_ports
 from multicluster.store import (
     Document,
-    Index,
     Snapshot,
     annotations_of,
     delete_if_present,

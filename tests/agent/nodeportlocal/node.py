@@ -20,6 +20,7 @@ import yaml
 
 from agent import config
 from agent.core.nodes.controller import NodeController
+from agent.core.services.watches import ServiceWatches
 from agent.features.nodeportlocal.annotation import KEY
 from agent.features.nodeportlocal.feature import NodePortLocal
 from agent.features.nodeportlocal.objects import ENABLED
@@ -29,6 +30,7 @@ from client.endpoint import Endpoint, bearer
 from client.reflector import Reflector
 from client.resources import NODES, PODS, SERVICES
 from client.rest import RestClient
+from client.sharedwatch import SharedWatch
 from lab import apply
 from runtime.tasks import Supervisor
 from tests.agent.egress.cluster import EgressNode, Outside, cluster
@@ -62,6 +64,10 @@ class World:
             supervisor.start("nodes", Reflector(kube, NODES.path(), nodes).run)
             settings = config.load(str(file))
             parts: Any = SimpleNamespace(settings=settings, kube=kube, nodes=nodes, host=netlink)
+            parts.services = ServiceWatches(kube, all_endpoints=False)
+            parts.services.start(supervisor)
+            parts.local_pods = SharedWatch(kube, PODS.path(), "spec.nodeName=n1")
+            supervisor.start("local-pods", parts.local_pods.run)
             if NodePortLocal.is_enabled(settings):
                 NodePortLocal(parts).start(supervisor)
             else:

@@ -10,8 +10,10 @@ import pytest
 
 from agent.features.nodeportlocal.annotation import KEY, Entry, write
 from agent.features.nodeportlocal.announcer import Announcer
-from agent.features.nodeportlocal.feature import pods_of
+from agent.features.nodeportlocal.objects import read_pod
 from client.endpoint import Endpoint, bearer
+from client.informer import Informer
+from client.reflector import Reflector
 from client.resources import PODS
 from client.rest import RestClient
 from tests.lab.api.process import LabApi
@@ -45,7 +47,8 @@ async def kube(api: LabApi) -> AsyncIterator[Counting]:
     """Beside it an announcer runs, which wants ENTRIES for the pod web."""
     uid = create(api)
     async with Counting(Endpoint(api.url, tls=api.context(), headers=bearer(api.token))) as client:
-        pods, following = pods_of(client, "n1")
+        pods = Informer("Pod", read_pod)
+        following = Reflector(client, PODS.path(), pods)
         announcer = client.announcer = Announcer(client, pods)
         announcer.want({uid: ENTRIES})
         tasks = [asyncio.create_task(part.run()) for part in (following, announcer)]

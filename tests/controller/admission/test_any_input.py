@@ -34,7 +34,7 @@ async def nowhere(tier: str) -> bool:
 
 
 def listed(table: Any) -> Any:
-    table.input.listed = True
+    table.input.synced = True
     return table
 
 

@@ -11,7 +11,6 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from apis.antrea.supportbundles import SupportBundleCollection
 from apis.record import Change, Media
 from client.resources import (
     SECRETS,
@@ -294,7 +293,7 @@ async def test_a_collection_does_not_end_with_the_last_one_of_its_name(plane: Co
         again = await plane.json(COLLECTIONS.path("x"))
         again["metadata"]["uid"] = "another"
         # A new list does not tell of the deletion in between.
-        run.controller._table.input._learn(msgspec.convert(again, SupportBundleCollection))
+        run.controller._table.input.update(msgspec.json.encode(again))
         found = unwritten(run)
     await plane.kube.delete(COLLECTIONS.path("x"))
     assert not found
