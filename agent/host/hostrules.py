@@ -10,7 +10,7 @@ The table (inet antrea) is replaced in one transaction whenever its text changes
 - The userspace datapath only taps the host ends of veth pairs, so packets arriving there are dropped before
   the host stack handles them (see also veth.py). Its tunnel packets are forwarded without connection tracking
   (agent.datapath.underlay).
-- Tunnel packets that Pods send are dropped.
+- Tunnel packets that Pods send are dropped, and those of Nodes are not tracked (tunnelrules.py).
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from collections.abc import Collection, Iterable
 from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
+from agent.host.tunnelrules import guard_chains, notrack_chains
 from agent.host.unmasqueraded import flush_unmasqueraded
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
@@ -41,6 +42,7 @@ class HostRules:
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
         self.table = Table(TABLE)
+        self.track_tunnels = True  # until the host's firewall is known to accept untracked packets
         self._complaint = ""
         self._known = False  # whether the table has been set
         self._missed = False  # unmasqueraded conntrack entries may need flushing
@@ -52,7 +54,9 @@ class HostRules:
         try:
             if self.table.disturbed() or (not self._known and not await self.table.exists()):
                 self._missed = True
-            await self.table.replace(await asyncio.to_thread(chains, self._config, outside))
+            await self.table.replace(
+                await asyncio.to_thread(chains, self._config, outside, self.track_tunnels)
+            )
             self._known = True
             if self._missed and not self._config.no_snat:
                 await self._flush_unmasqueraded([*self._config.pod_cidrs, *outside])
@@ -117,26 +121,6 @@ def _label_masqueraded(config: NodeConfig) -> list[str]:
     return [*lines, "  }"]
 
 
-def _guard_tunnels(config: NodeConfig) -> list[str]:
-    """Return chains that drop tunnel packets from Pods, whose inner source address a Node would trust.
-
-    The rules cover every destination, because a Node accepts tunnel packets on addresses that its peers do
-    not know. Replies pass: a client can happen to use the tunnels' port as its own.
-    """
-    if config.tunnels is None or config.tunnel_packets_from_pods:
-        return []
-    gateway = f'"{config.gateway_name}"'
-    lines = []
-    for hook, leaving in (("input", ""), ("forward", f" oifname != {gateway}")):
-        lines += [
-            f"  chain tunnels_{hook} {{",
-            f"    type filter hook {hook} priority filter - 3; policy accept;",
-            f"    iifname {gateway}{leaving} {config.tunnels.match} ct state new,invalid drop",
-            "  }",
-        ]
-    return lines
-
-
 def _skip_conntrack(config: NodeConfig) -> list[str]:
     """Return a chain for the connections of pool Pods of which the host sees one direction only.
 
@@ -147,7 +131,7 @@ def _skip_conntrack(config: NodeConfig) -> list[str]:
     return [
         "  chain one_way {",
         "    type filter hook prerouting priority raw; policy accept;",
-        *([f"    {config.tunnels.match} return"] if config.tunnels else []),  # for _guard_tunnels
+        *([f"    {config.tunnels.match} return"] if config.tunnels else []),  # for guard_chains
         f'    iifname "{config.gateway_name}" ether saddr {UNTRACKED_MAC} notrack',
         "  }",
     ]
@@ -158,7 +142,7 @@ def ruleset(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
     return Table(TABLE).text(chains(config, peer_cidrs))
 
 
-def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
+def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: bool = True) -> str:
     """Return the table's chains as deterministic text."""
     everything = sorted({*config.pod_cidrs, *peer_cidrs}, key=_order)
     lines = []
@@ -178,7 +162,9 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork]) -> str:
             "  }",
             *_label_masqueraded(config),
         ]
-    lines += _guard_tunnels(config) + _skip_conntrack(config)
+    lines += guard_chains(config) + _skip_conntrack(config)
+    if not track_tunnels:
+        lines += notrack_chains(config)
     if not config.no_snat:
         rules = source_nat(config.tunnels, fully_random=config.random_ports)
         lines += ["  chain translate {", *(f"    {rule}" for rule in rules), "  }"]

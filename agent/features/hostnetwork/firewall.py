@@ -10,7 +10,7 @@ from pathlib import Path
 
 from agent.core.context import Agent
 from agent.core.nodes.objects import NodeFacts
-from agent.features.hostnetwork.traffic import allowed_traffic, sample_packets
+from agent.features.hostnetwork.traffic import allowed_traffic, sample_packets, untracked_packets
 from agent.host.firewall.reconciler import Firewall
 from runtime import log
 from runtime.backoff import Backoff
@@ -40,6 +40,7 @@ class FirewallController:
         self._checks = ReconcileLoop("firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE)
         self._peers: list[NodeFacts] | None = None
         self._reported = False
+        self._tracking = False  # the result of the last check
         self._removal_errors: list[str] = []
         agent.nodes.on_change(self._rules.trigger)
 
@@ -79,17 +80,25 @@ class FirewallController:
     async def _check(self) -> None:
         peer = self._peers[0] if self._peers else None
         packets = list(sample_packets(self._agent.node, peer, self._agent.interfaces.addresses()))
+        untracked = list(untracked_packets(self._agent.node))
 
-        def timed_check() -> tuple[list[str], float]:
+        def timed_check() -> tuple[list[str], bool, float]:
             start = time.thread_time()
-            return self._firewall.check(packets), time.thread_time() - start
+            tracking = not untracked or self._firewall.needs_tracking(untracked)
+            return self._firewall.check(packets), tracking, time.thread_time() - start
 
         try:
-            problems, seconds = await asyncio.to_thread(timed_check)
+            problems, tracking, seconds = await asyncio.to_thread(timed_check)
         except OSError as error:
             self._reported = True
             self._report("check", [f"Cannot check the host firewall: {error}."])
             raise Retry from error
+        if untracked and tracking and not self._tracking:
+            logger.info(
+                "Tunnel packets stay connection-tracked, because the host firewall matches their state"
+            )
+        self._tracking = tracking
+        self._agent.nodes.set_tunnel_tracking(tracking)
         if problems or self._reported or self._firewall.detected:
             self._reported = True
             self._report("check", problems)

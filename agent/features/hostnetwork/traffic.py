@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from ipaddress import ip_address
 
 from agent.config import Settings
 from agent.core.nodepolicies.exceptions import exempt_ports
@@ -10,6 +11,7 @@ from agent.core.nodes.objects import NodeFacts
 from agent.host.firewall.allowed import Allowed, Port, covering_cidrs
 from agent.host.firewall.verdicts import Packet
 from agent.host.hostrules import UNDERLAY
+from agent.host.tunnelrules import can_skip_conntrack
 from agent.net.model import IPAddress, NodeConfig, TunnelUse
 from agent.net.wellknown import GOSSIP_PORT
 
@@ -35,6 +37,14 @@ def allowed_traffic(settings: Settings, node: NodeConfig, peers: Sequence[NodeFa
         nodes=None if peers is None else covering_cidrs(addresses),
         pings=settings.gates.enabled("NodeLatencyMonitor"),
     )
+
+
+def untracked_packets(node: NodeConfig) -> Iterator[Packet]:
+    """Yield a tunnel packet of each kind that can be exempt from connection tracking, from any source."""
+    if node.tunnels and can_skip_conntrack(node):
+        for ip in node.transport_ips:
+            for hook in ("input", "output"):
+                yield Packet(hook, ip_address(bytes(len(ip.packed))), "", "udp", node.tunnels.port)
 
 
 def sample_packets(node: NodeConfig, peer: NodeFacts | None, pods: Iterable[IPAddress]) -> Iterator[Packet]:

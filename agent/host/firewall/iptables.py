@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -52,6 +53,10 @@ class FilterTable:
 
     def drops(self, packet: Packet) -> bool:
         """Return whether this table is certain to drop the packet."""
+        return not self.count_verdicts(packet)[Verdict.ACCEPT]
+
+    def count_verdicts(self, packet: Packet) -> Counter[Verdict]:
+        """Count the rules that could accept or drop the packet."""
 
         def match(chain: str) -> Iterator[Rule]:
             for rule in self.rules.get(chain, ()):
@@ -64,7 +69,7 @@ class FilterTable:
                         yield matches, _VERDICTS.get(value) or Jump(value, returns=option == "-j")
 
         chain = packet.hook.upper()
-        return verdicts.drops(chain, self.policies.get(chain) == "DROP", match)
+        return verdicts.count_verdicts(chain, self.policies.get(chain) == "DROP", match)
 
     def upstream_policy_chains(self) -> set[str]:
         """Return the agent's chains that jump to upstream's Node policies."""
@@ -168,13 +173,15 @@ def _matches(option: str, value: str, packet: Packet) -> Match:
     if option == "-p":
         return None if value.isdecimal() else value == packet.protocol
     if option in ("--ctstate", "--state"):
-        return "NEW" in value.split(",")
+        return ("NEW" if packet.tracked else "UNTRACKED") in value.split(",")
     if (option, value) == ("--mark", "0x4000/0x4000"):  # kube-proxy's, for Services
         return False
+    if option == "--rt-type":  # an IPv6 routing header
+        return False
     with suppress(ValueError):
-        if option == "-s":
+        if option == "-s" and not packet.source.is_unspecified:
             return packet.source in ip_network(value)
-        if option == "-d" and ip_network(value).is_multicast:
+        if option == "-d" and (ip_network(value).is_multicast or ip_network(value).is_loopback):
             return False
         if option in ("--dport", "--dports") and packet.port:
             ranges = (part.split(":") for part in value.split(","))

@@ -10,6 +10,7 @@ import errno
 import os
 import socket
 import struct
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import NamedTuple
@@ -20,13 +21,14 @@ from agent.host.firewall.verdicts import Jump, Match, Packet, Rule, Verdict, bot
 from agent.host.netlink_framing import Attributes
 
 _FAMILIES = {"inet": 1, "ip": 2, "ip6": 10}
-_HOOKS = {1: "input", 2: "forward"}
+_HOOKS = {1: "input", 2: "forward", 3: "output"}
 _PROTOCOLS = {"tcp": socket.IPPROTO_TCP, "udp": socket.IPPROTO_UDP, "gre": socket.IPPROTO_GRE}
 _GET_TABLE, _GET_CHAIN, _GET_RULE, _GET_ELEMENTS, _GET_GENERATION = 0xA01, 0xA04, 0xA07, 0xA0D, 0xA10
 _DORMANT = 1
 _DROP, _CONTINUE, _JUMP, _GOTO, _RETURN = 0, -1, -3, -4, -5
 _IIF, _OIF, _IIFNAME, _OIFNAME, _NFPROTO, _L4PROTO = 4, 5, 6, 7, 15, 16  # keys of meta
-_CONNECTION = {0: struct.pack("=I", 8), 2: bytes(4)}  # keys of ct: the state is new, and there is no status
+_STATE, _STATUS = 0, 2  # keys of ct
+_NEW, _UNTRACKED = struct.pack("=I", 8), struct.pack("=I", 64)
 _SOURCE_OFFSET = {4: 12, 6: 8}
 _UPLINK_NAME, _UPLINK_INDEX = "name", "index"  # stand for register values that are only partly known
 
@@ -42,14 +44,18 @@ class BaseChain(NamedTuple):
 
     def drops(self, packet: Packet) -> bool:
         """Return whether this chain is certain to drop the packet."""
+        return not self.count_verdicts(packet)[Verdict.ACCEPT]
+
+    def count_verdicts(self, packet: Packet) -> Counter[Verdict]:
+        """Count the rules that could accept or drop the packet."""
         if self.hook != packet.hook or self.family not in ("inet", family_of(packet.source.version)):
-            return False
+            return Counter([Verdict.ACCEPT])
 
         def match(chain: str) -> Iterator[Rule]:
             for rule in _request(_GET_RULE, self.family, self.table, chain):
                 yield from _evaluate(self, rule.get(4, b""), packet)
 
-        return verdicts.drops(self.name, self.drops_by_default, match)
+        return verdicts.count_verdicts(self.name, self.drops_by_default, match)
 
 
 def family_of(version: int) -> str:
@@ -77,12 +83,16 @@ def regular_chains(family: str) -> list[tuple[str, str]]:
 
 
 def base_chains() -> Iterator[BaseChain]:
-    """Yield the input and forward chains of other programs' tables."""
+    """Yield the input, forward and output chains of other programs' tables, except those for NAT."""
     for family in _FAMILIES:
         for chain in _request(_GET_CHAIN, family):
             if 4 in chain and (hook := _HOOKS.get(_number(framing.attributes(chain[4]), 1))):
                 table = _text(chain[1])
-                if table.partition("-")[0] != "antrea" and has_table(family, table):
+                if (
+                    table.partition("-")[0] != "antrea"
+                    and _text(chain[7]) != "nat"
+                    and has_table(family, table)
+                ):
                     yield BaseChain(family, table, _text(chain[3]), hook, _number(chain, 5) == _DROP)
 
 
@@ -122,9 +132,9 @@ def _evaluate(chain: BaseChain, expressions: bytes, packet: Packet) -> Iterator[
 def _load(name: str, data: Attributes, packet: Packet) -> _Value:
     key, version = _number(data, 2), packet.source.version
     if name == "ct":
-        return _CONNECTION.get(key)
+        return {_STATE: _NEW if packet.tracked else _UNTRACKED, _STATUS: bytes(4)}.get(key)
     if name == "payload":  # the key is the header: 1 for IP, 2 for TCP or UDP
-        fields = {(1, _SOURCE_OFFSET[version]): packet.source.packed}
+        fields = {} if packet.source.is_unspecified else {(1, _SOURCE_OFFSET[version]): packet.source.packed}
         if version == 4:
             fields[1, 9] = bytes([_PROTOCOLS[packet.protocol]])
         if packet.port:

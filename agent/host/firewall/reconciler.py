@@ -8,7 +8,7 @@ from pathlib import Path
 from agent.host.firewall import nftables, reverse_path
 from agent.host.firewall.allowed import Allowed
 from agent.host.firewall.iptables import BACKENDS, Backend, FilterTable
-from agent.host.firewall.verdicts import Packet
+from agent.host.firewall.verdicts import Packet, needs_tracking
 from runtime import log
 
 logger = log.get(__name__)
@@ -97,18 +97,38 @@ class Firewall:
         """Return a message for each chain that drops one of the packets. Raises OSError."""
         return sorted(set(self._problems(packets)))
 
+    def needs_tracking(self, packets: Sequence[Packet]) -> bool:
+        """Return whether a chain might drop one of the packets because it is untracked. Raises OSError."""
+        return any(
+            needs_tracking(table.count_verdicts, packet)
+            for backend, table in self._tables.items()
+            for packet in packets
+            if packet.source.version == backend.version
+        ) or any(
+            needs_tracking(chain.count_verdicts, packet)
+            for chain in self._native_chains()
+            for packet in packets
+        )
+
+    def _native_chains(self) -> list[nftables.BaseChain]:
+        """Return the base chains that are not in a filter table of iptables."""
+        listed = {
+            (nftables.family_of(backend.version), "filter", name)
+            for backend, table in self._tables.items()
+            if not backend.legacy
+            for name in table.policies
+        }
+        return [chain for chain in nftables.base_chains() if chain[:3] not in listed]
+
     def _problems(self, packets: Sequence[Packet]) -> Iterator[str]:
         tables, setting = self._tables, "" if self._accepting else ", or set acceptPodTraffic: true"
-        checked = set()
         for backend, table in tables.items():
-            if not backend.legacy:
-                checked |= {(nftables.family_of(backend.version), "filter", name) for name in table.policies}
             dropped = [p for p in packets if p.source.version == backend.version and table.drops(p)]
             for hook in {packet.hook for packet in dropped}:
                 subject = f"The {backend.program} chain {hook.upper()}"
                 yield _describe(subject, [packet for packet in dropped if packet.hook == hook], setting)
-        for chain in nftables.base_chains():
-            if chain[:3] in checked or not (dropped := list(filter(chain.drops, packets))):
+        for chain in self._native_chains():
+            if not (dropped := list(filter(chain.drops, packets))):
                 continue
             if chain[:2] == _FIREWALLD:
                 yield _describe("firewalld", dropped, setting)

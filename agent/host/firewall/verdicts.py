@@ -9,6 +9,7 @@ from __future__ import annotations
 import enum
 import functools
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
@@ -37,11 +38,12 @@ Rule = tuple[Match, Verdict | Jump]
 class Packet(NamedTuple):
     """A packet that starts a connection. If it is forwarded, it leaves through an uplink."""
 
-    hook: str  # forward or input
-    source: IPAddress
+    hook: str  # forward, input or output
+    source: IPAddress  # the unspecified address if unknown
     device: str = ""  # on which it arrives; empty for an uplink
     protocol: str = "tcp"
     port: int = 0  # the destination port; 0 if unknown
+    tracked: bool = True  # whether its conntrack state is new, as opposed to untracked
 
 
 def is_uplink(name: str) -> Match:
@@ -57,20 +59,44 @@ def both(first: Match, second: Match) -> Match:
     return False if second is False else first and second
 
 
-def drops(chain: str, drops_by_default: bool, rules: Callable[[str], Iterable[Rule]]) -> bool:
-    """Return whether a base chain drops the packet. ``rules`` matches it against the rules of any chain."""
+def count_verdicts(
+    chain: str, drops_by_default: bool, rules: Callable[[str], Iterable[Rule]]
+) -> Counter[Verdict]:
+    """Count the rules that could decide about the packet, including the base chain's policy.
+
+    ``rules`` matches the packet against the rules of any chain.
+    """
+    counts = Counter[Verdict]()
 
     @functools.cache
-    def outcomes(name: str) -> set[Verdict]:
-        found: set[Verdict] = set()
+    def can_return(name: str) -> bool:
+        found = False
         for match, action in rules(name):
             if match is False:
                 continue
-            results = outcomes(action.chain) if isinstance(action, Jump) else {action}
-            continues = isinstance(action, Jump) and action.returns and Verdict.RETURN in results
-            found |= results - {Verdict.RETURN} if continues else results
-            if match and not continues:
+            if isinstance(action, Jump):
+                if can_return(action.chain) and action.returns:
+                    continue
+                found |= can_return(action.chain)
+            elif action is Verdict.RETURN:
+                found = True
+            else:
+                counts[action] += 1
+            if match:
                 return found
-        return found | {Verdict.RETURN}
+        return True
 
-    return outcomes(chain) <= ({Verdict.DROP, Verdict.RETURN} if drops_by_default else {Verdict.DROP})
+    if can_return(chain):
+        counts[Verdict.DROP if drops_by_default else Verdict.ACCEPT] += 1
+    return counts
+
+
+def needs_tracking(count: Callable[[Packet], Counter[Verdict]], packet: Packet) -> bool:
+    """Return whether a chain might drop the packet because it is untracked: more of its rules could then
+    drop the packet, or fewer could accept it.
+    """
+    untracked = count(packet._replace(tracked=False))
+    if not untracked[Verdict.DROP]:
+        return False
+    new = count(packet)
+    return untracked[Verdict.DROP] > new[Verdict.DROP] or untracked[Verdict.ACCEPT] < new[Verdict.ACCEPT]

@@ -5,17 +5,21 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 from pyroute2 import IPSet
 
+from agent.features.hostnetwork.traffic import untracked_packets
 from agent.host.firewall.allowed import Allowed, Port
 from agent.host.firewall.reconciler import Firewall
 from agent.host.firewall.verdicts import Packet
+from agent.host.tunnelrules import notrack_chains
+from tests.agent.nodes.test_hostrules import CONFIG
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
-from tests.support.podnet import inside
+from tests.support.podnet import inside, udp_socket
 
 POD, GATEWAY = ("10.77.1.2", "fd00:1::2"), ("10.77.1.1", "fd00:1::1")
 NODE, PEER, STRANGER = ((f"192.0.2.{n}", f"fd00:2::{n}") for n in (1, 2, 3))
@@ -34,6 +38,7 @@ ALLOWED = Allowed(
     pings=True,
 )
 FROM_PODS = [Packet("forward", ip_address(ip), "antrea-gw0") for ip in GATEWAY]
+NODE_CONFIG = replace(CONFIG, tunnel_type="geneve", transport_ips=tuple(map(ip_address, NODE)))
 TUNNEL = Packet("input", ip_address(PEER[0]), "", "udp", 6081)
 
 
@@ -71,6 +76,24 @@ class Network:
         """Return the errors, and the messages about chains that drop."""
         with inside(self.node.path):
             return self.firewall.reconcile(allowed) + self.firewall.check([*FROM_PODS, TUNNEL])
+
+    def needs_tracking(self) -> bool:
+        with inside(self.node.path):
+            return self.firewall.needs_tracking(list(untracked_packets(NODE_CONFIG)))
+
+    def passes_untracked_tunnel_packets(self, expected: bool = True) -> bool:
+        """Return whether Geneve packets pass in both directions and families while they are untracked."""
+        self.node.run("nft", "\n".join(["table inet antrea {", *notrack_chains(NODE_CONFIG), "}"]))
+        for own, peer in zip(NODE, PEER, strict=True):
+            with udp_socket(self.node.path, own, 6081) as a, udp_socket(self.outside.path, peer, 6081) as b:
+                for sender, receiver in ((a, b), (b, a)):
+                    receiver.settimeout(stretched(3) if expected else 0.1)
+                    try:
+                        sender.sendto(bytes.fromhex("0000655800000000"), receiver.getsockname())
+                        receiver.recv(8)
+                    except (PermissionError, TimeoutError):
+                        return False
+        return True
 
     def fingerprint(self) -> object:
         with inside(self.node.path):

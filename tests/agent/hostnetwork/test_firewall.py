@@ -186,3 +186,29 @@ def test_closed_tunnel_port_in_nftables_is_reported(net: Network) -> None:
     ]
     net.node.run("nft", "add rule inet mine input udp dport { 4789, 6081 } accept")
     assert net.reconcile() == []
+
+
+def test_tunnel_packets_stay_tracked_only_for_an_nftables_chain_that_needs_it(net: Network) -> None:
+    for hook, rules, needed in (
+        ("input", "ct state invalid drop; udp dport 6081 accept", False),
+        ("input", "tcp dport 22 ct state new accept; ct state { new, untracked } accept", False),
+        ("input", "udp dport 6081 ct state new accept", True),
+        ("input", "iifname vpn0 accept; ip saddr 192.0.2.2 ct state new accept", True),
+        ("input", "iifname vpn0 drop; ct state new accept; iifname vpn1 accept", True),
+        ("input", "ct state untracked drop; accept", True),
+        ("output", "ct state new,established accept", True),
+    ):
+        chain = f"type filter hook {hook} priority 0; policy drop; meta l4proto 58 accept; {rules};"
+        net.node.run("nft", f"flush ruleset; table inet mine {{ chain mine {{ {chain} }}; }}")
+        assert net.needs_tracking() == needed, rules
+        assert net.passes_untracked_tunnel_packets(not needed) != needed, rules
+
+
+@backends
+def test_tunnel_packets_stay_tracked_only_for_iptables_rules_that_need_it(net: Network, backend: str) -> None:
+    iptables(net, backend, "-P INPUT DROP", "-A INPUT -p 58 -j ACCEPT")
+    for state, needed in (("NEW", True), ("UNTRACKED", False)):
+        iptables(net, backend, f"-A INPUT -p udp --dport 6081 -m conntrack --ctstate {state} -j ACCEPT")
+        assert net.reconcile(None) == []
+        assert net.needs_tracking() == needed
+        assert net.passes_untracked_tunnel_packets(not needed) != needed

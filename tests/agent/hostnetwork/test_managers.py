@@ -104,6 +104,8 @@ def assert_repaired(net: Network) -> None:
     assert net.reconcile() == []
     net.assert_forwards(True)
     net.assert_only_own_ports_are_open()
+    assert not net.needs_tracking()
+    assert net.passes_untracked_tunnel_packets()
     before = net.fingerprint()
     assert net.reconcile() == []
     assert net.fingerprint() == before
