@@ -95,6 +95,7 @@ RUN_ELSEWHERE = {
     "tests.combinations.page": "tests/combinations/test_catalog.py",
     "benchmarks.guest": "benchmarks/encryption.py",
     "benchmarks.node": "benchmarks/flows.py",
+    "benchmarks.scale.requests": "tests/cluster/test_runners.py",
     "benchmarks.served": "benchmarks/apiserver.py",
     "lab.demo": "tests/lab/test_command_line.py",
     "tests.cluster": "tests/cluster/test_runners.py",

@@ -19,6 +19,12 @@ SERVER_NAMES = (
     "127.0.0.1", "localhost",
     "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local",
 )  # fmt: skip
+AUDIT_POLICY = """\
+apiVersion: audit.k8s.io/v1
+kind: Policy
+omitStages: [RequestReceived]
+rules: [{level: Metadata, users: ["system:serviceaccount:kube-system:antrea-agent"]}]
+"""
 
 
 def ipv6_of(address: str) -> str:
@@ -41,6 +47,7 @@ class ControlPlane:
         self.keys = Keys(directory / "keys", f"https://{self.address}:6443", names)
         self.admin = self.keys.user(directory / "admin.kubeconfig", "kubernetes-admin", ["system:masters"])
         self.machine = Machine("cp", directory / "cp")
+        self.audit_log = self.machine.directory / "audit.jsonl"  # the requests of the agents
         self.machine.shell(
             """
             ip link add nodes address 02:00:00:00:00:01 type bridge mcast_snooping 0
@@ -68,7 +75,11 @@ class ControlPlane:
     def _start_apiserver(self) -> None:
         keys = self.keys.directory
         self.keys.client("kubelet-client", "kube-apiserver-kubelet-client", ["system:masters"])
+        audit_policy = self.machine.directory / "audit-policy.yaml"
+        audit_policy.write_text(AUDIT_POLICY)
         flags = {
+            "audit-policy-file": audit_policy,
+            "audit-log-path": self.audit_log,
             "etcd-servers": ETCD,
             "advertise-address": self.address,
             "service-cluster-ip-range": self.service_cidrs,

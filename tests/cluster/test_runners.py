@@ -6,6 +6,7 @@ in for each. It reports one passed case if it can use the cluster with the argum
 
 from __future__ import annotations
 
+import json
 import signal
 import sys
 from contextlib import nullcontext
@@ -13,6 +14,8 @@ from unittest.mock import create_autospec
 
 import pytest
 
+from benchmarks import common
+from benchmarks.scale import requests
 from tests.cluster import __main__ as conformance
 from tests.cluster import clusterset, images, mcsapi, policyapi, prepare, programs
 from tests.cluster.antrea import __main__ as antrea
@@ -154,3 +157,13 @@ def test_mcsapi_runner_with_one_case_reports_it_as_passed(
     write_suite(program_directory / programs.MCS_SUITE, MCS_SUITE)
     assert "Example\n1 of 1 passed" in run_main(mcsapi, "Example")
     assert list(tmp_path.glob("reports/mcsapi-*/cluster-1-antrea-agent-*"))
+
+
+def test_request_benchmark_counts_the_agents_requests(cluster, stub, run_main, tmp_path):
+    stub(requests, "running", nullcontext(cluster))
+    stub(common, "is_smoke_run", True)
+    result = tmp_path / "rows.json"
+    run_main(requests, "--only=default", "--seconds=0.1", "--pods=1", f"--json={result}")
+    total, *rows = json.loads(result.read_text())
+    assert total["start"] > total["watches"] > 0
+    assert {row["watches"] for row in rows} == {None, 1}
