@@ -12,11 +12,14 @@ import json
 import math
 import os
 import platform
+import signal
+import statistics
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
+from types import FrameType
 from typing import Any, Protocol, TypeVar
 
 Row = dict[str, Any]
@@ -76,6 +79,13 @@ def duration(argument: str) -> float:
     return float(argument)
 
 
+def count(argument: str) -> int:
+    """Parse a command-line argument that is a number of repetitions."""
+    if int(argument) < 1:
+        raise argparse.ArgumentTypeError(f"must be at least 1, not {argument}")
+    return int(argument)
+
+
 def _output_file(argument: str) -> str:
     path = Path(argument)
     if path.is_dir() or not path.parent.is_dir():
@@ -83,7 +93,15 @@ def _output_file(argument: str) -> str:
     return argument
 
 
+def _interrupt(number: int, frame: FrameType | None) -> None:
+    signal.signal(signal.SIGTERM, lambda *_: None)  # a second signal must not interrupt the cleanup
+    handler = signal.getsignal(signal.SIGINT)  # asyncio has its own, and a background job has none
+    (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
+
+
 def parser(description: str, rows: Sequence[str]) -> argparse.ArgumentParser:
+    """Return a benchmark's parser, and make SIGTERM act like Ctrl-C so that the benchmark removes its lab."""
+    signal.signal(signal.SIGTERM, _interrupt)
     made = argparse.ArgumentParser(description=description, epilog="Rows: " + "; ".join(rows))
     made.add_argument("--json", metavar="FILE", type=_output_file, help="write the rows to FILE as well")
     made.add_argument("--only", metavar="ROW", action="append", help="measure only rows that contain ROW")
@@ -121,6 +139,14 @@ def run(
         measured.append({columns[0]: row, **measure(row, progress)})
     finish(title, columns, measured, arguments)
     return measured
+
+
+def by_turns(sides: Iterable[T], rounds: int) -> Iterator[T]:
+    """Yield each side once a round. The order reverses every round, so that a drift favors no side."""
+    order = list(sides)
+    for _ in range(rounds):
+        yield from order
+        order.reverse()
 
 
 class Bench(Protocol):
@@ -161,6 +187,16 @@ def text(value: Any) -> str:
     if isinstance(value, float):
         return f"{value:.3g}" if abs(value) < 1 else f"{value:.2f}" if abs(value) < 100 else f"{value:,.0f}"
     return f"{value:,}" if isinstance(value, int) else str(value)
+
+
+def value_range(values: Sequence[float]) -> str:
+    """Format the lowest and the highest value as a table cell."""
+    return f"{text(min(values))}–{text(max(values))}"
+
+
+def medians(runs: Sequence[Mapping[str, float]]) -> Row:
+    """Return each column's median."""
+    return {column: statistics.median(run[column] for run in runs) for column in runs[0]}
 
 
 def conditions() -> str:

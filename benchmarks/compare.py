@@ -1,14 +1,16 @@
 """Compare the checkout's speed and memory use with another revision's.
 
-    python -m benchmarks.compare REV [--only ROW] [--rounds N] [--data DIR] [--json FILE]
+    python -m benchmarks.compare REV [--only ROW] [--rounds N] [--minutes M] [--data DIR] [--json FILE]
 
 Runs the quick benchmark rows at REV and in the checkout (including uncommitted changes), alternating which
-goes first. Each side has a virtual environment with its own modules and commands; third-party packages come
-from this interpreter. Slow rows run only if ``--only`` selects them.
+goes first. Slow rows run only if ``--only`` selects them. Both sides are copies at paths of equal length,
+with this interpreter's third-party packages and the same hash seed in each round. An unmeasured first round
+caches their bytecode and data.
 
-- **ratio**: checkout / REV, median of the rounds. All values are times or sizes, so below 1 is better.
+- **ratio**: checkout / REV, averaged over the rounds. All values are times or sizes, so below 1 is better.
 - **spread**: the lowest and highest ratio of any round.
-- **verdict**: shown if all rounds (at least two) differ by more than 5% in the same direction.
+- **interval**: the ratio's confidence interval. It is corrected for the number of figures and checks.
+- **verdict**: see benchmarks.verdicts. An undecided figure may or may not have changed.
 
 The exit status is 1 if a benchmark failed to run on either side. The measurements do not affect it.
 """
@@ -18,20 +20,21 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
-from benchmarks import common
+from benchmarks import common, rounds
+from benchmarks.rounds import COLUMNS, Figures, Limits
+from benchmarks.verdicts import MIN_PAIRS, Verdict
 from tests.support.release import CHECKOUT, Installation
 
-COLUMNS = ("row", "figure", "REV", "checkout", "ratio", "spread", "verdict")
 UNITS = frozenset({"s", "seconds", "ms", "us", "MB"})  # a column with one of these words is compared
-NOISE = 1.05
 # These use only APIs that every revision has, so the checkout's version measures both sides.
 FROM_CHECKOUT = (
     "common.py",
@@ -45,16 +48,18 @@ FROM_CHECKOUT = (
     "shapes.py",
     "footprint.py",
     "policies.py",
+    "realization.py",
+    "node.py",
 )
-# The test code that those import. Both sides also use the same kube-apiserver and load generator.
+# The measuring code that those import. Both sides also use the same kube-apiserver and load generator.
 _SUPPORT_FROM_CHECKOUT = (
+    "lab/flowmonitor.py",
     "tests/kubernetes/binaries.py",
     "tests/kubernetes/clients.py",
     "tests/support/patience.py",
     "tests/support/waiting.py",
 )
-
-Figures = dict[tuple[str, str], float]  # by row and column
+_GO_MODULE = "tests/kubernetes/go"
 
 
 @dataclass(frozen=True)
@@ -65,14 +70,21 @@ class Benchmark:
     quick: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
     options: str = ""
-    rounds: int = 3
+    shares_setup: bool = True  # otherwise each row runs alone, which keeps a pair of runs close in time
 
     def label(self, row: str) -> str:
         return f"{self.module}: {row}"
 
+    def batches(self, labels: Sequence[str]) -> list[list[str]]:
+        """Return the rows with these labels, grouped by the process that measures them."""
+        rows = [row for row in self.quick + self.slow if self.label(row) in labels]
+        return [rows] if rows and self.shares_setup else [[row] for row in rows]
+
 
 BENCHMARKS = (
-    Benchmark("imports", ("antrea-controller", "antrea-agent", "antctl"), options="--repeat 1"),
+    Benchmark(
+        "imports", ("antrea-controller", "antrea-agent", "antctl"), options="--repeat 1", shares_setup=False
+    ),
     Benchmark(
         "computation",
         ("100 namespaces, 100k pods", "a policy per pod"),
@@ -87,33 +99,34 @@ BENCHMARKS = (
             "connect",
         ),
         "--repeat 1 --data {data}",
+        shares_setup=False,
     ),
     Benchmark(
         "cluster",
         ("start", "connect", "policy", "kubectl", "antctl"),
         options="--repeat 1 --scale 0.084 --nodes 200 --samples 100 --keep {data}",
-        rounds=2,
     ),
-    Benchmark("answers", slow=("policies", "statistics"), options="--scale 0.2 --keep {data}", rounds=2),
-    Benchmark("apiserver", slow=("list", "one change", "small gets"), options="--scale 0.2", rounds=2),
+    Benchmark("answers", slow=("policies", "statistics"), options="--scale 0.2 --keep {data}"),
+    Benchmark("apiserver", slow=("list", "one change", "small gets"), options="--scale 0.2 --repeat 2"),
     Benchmark(
         "flows",
         ("20,000 flows, narrow", "20,000 flows, wide", "15,000 flows of"),
         ("ordered rules", "memory", "agent restart", "CNI", "vswitchd killed"),
     ),
-    Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20", 2),
+    Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20"),
     Benchmark(
         "policies",
         ("1,000 rules", "5,000 CIDRs"),
         ("10,000 rules", "10,000 priorities", "50,000 priorities", "50,000 CIDRs", "50,000 pods"),
+        shares_setup=False,
     ),
-    Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart"), rounds=2),
-    Benchmark("layer7", slow=("HTTP",), rounds=2),
+    Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart")),
+    Benchmark("layer7", slow=("HTTP",)),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
-    Benchmark("services", slow=("first installation", "restart", "one endpoint"), rounds=2),
-    Benchmark("hostservices", slow=("first installation", "another NodePort", "flushed"), rounds=2),
-    Benchmark("failover", slow=("node lost",), options="--repeat 3", rounds=2),
-    Benchmark("replicas", slow=("killed", "hangs", "stopped"), options="--repeat 2", rounds=2),
+    Benchmark("services", slow=("first installation", "restart", "one endpoint")),
+    Benchmark("hostservices", slow=("first installation", "another NodePort", "flushed")),
+    Benchmark("failover", slow=("node lost",), options="--repeat 3"),
+    Benchmark("replicas", slow=("killed", "hangs", "stopped"), options="--repeat 2"),
 )
 
 
@@ -130,25 +143,36 @@ class Side:
         self._result = directory / "rows.json"
         self._commands = Installation(directory, source).commands
 
-    def _python(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def measure(self, benchmark: Benchmark, rows: Sequence[str], data: Path, seed: int = 0) -> Figures:
+        """Run the given rows with a hash seed, and return their measurements. Raises BenchmarkFailed."""
+        module = f"benchmarks.{benchmark.module}"
+        command = [str(self._commands / "python"), "-m", module, f"--json={self._result}"]
+        command += [word.format(data=data) for word in benchmark.options.split()]
+        command += [f"--only={row}" for row in rows]
         environment = {key: value for key, value in os.environ.items() if not key.startswith("PYTHON")}
         environment["PATH"] = f"{self._commands}{os.pathsep}{os.environ['PATH']}"
-        command = [str(self._commands / "python"), *arguments]
-        return subprocess.run(command, cwd=self._source, env=environment, capture_output=True, text=True)
-
-    def compile(self) -> None:
-        """Compile bytecode in advance, so that no round includes that time."""
-        packages = {path.parent.name for path in self._source.glob("*/__init__.py")} - {"tests"}
-        self._python("-m", "compileall", "-q", *packages)
-
-    def measure(self, benchmark: Benchmark, rows: Sequence[str], data: Path) -> Figures:
-        """Run the given rows and return their measurements. Raises BenchmarkFailed."""
-        options = [word.format(data=data) for word in benchmark.options.split()]
-        options += [f"--only={row}" for row in rows]
-        done = self._python("-m", f"benchmarks.{benchmark.module}", f"--json={self._result}", *options)
-        if done.returncode:
-            raise BenchmarkFailed(f"benchmarks.{benchmark.module} of {self.name}:\n{done.stderr[-1500:]}")
-        return figures(benchmark, json.loads(self._result.read_text()))
+        environment["PYTHONHASHSEED"] = str(seed)
+        with subprocess.Popen(
+            command,
+            cwd=self._source,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            text=True,
+            process_group=0,  # so that Ctrl-C interrupts it only once, below
+        ) as process:
+            try:
+                _, errors = process.communicate()
+            except KeyboardInterrupt:
+                process.terminate()
+                process.communicate()  # it needs its source to remove its lab
+                raise
+        if process.returncode:
+            raise BenchmarkFailed(f"{module} of {self.name}:\n{errors[-1500:]}")
+        if not (found := figures(benchmark, json.loads(self._result.read_text()))):
+            raise BenchmarkFailed(f"{module} of {self.name} reported no time or size")
+        return found
 
 
 def figures(benchmark: Benchmark, rows: Sequence[common.Row]) -> Figures:
@@ -164,29 +188,6 @@ def figures(benchmark: Benchmark, rows: Sequence[common.Row]) -> Figures:
 def _name(row: common.Row) -> str:
     name = str(next(iter(row.values())))
     return f"{name}, {row['server']}" if "server" in row else name
-
-
-def compared(before: Sequence[Figures], after: Sequence[Figures]) -> list[common.Row]:
-    """Return a comparison row for each measurement that both sides have in every round."""
-    table = []
-    for key in after[0]:
-        if not all(key in each for each in (*before, *after)):
-            continue
-        old, new = [each[key] for each in before], [each[key] for each in after]
-        row = dict(zip(COLUMNS, (*key, statistics.median(old), statistics.median(new)), strict=False))
-        if min(*old, *new) > 0:
-            ratios = [now / then for then, now in zip(old, new, strict=True)]
-            row["ratio"] = round(statistics.median(ratios), 2)
-            row["spread"] = f"{min(ratios):.2f}–{max(ratios):.2f}"
-            row["verdict"] = _verdict(ratios)
-        table.append(row)
-    return table
-
-
-def _verdict(ratios: Sequence[float]) -> str:
-    if len(ratios) < 2:
-        return ""
-    return "WORSE" if min(ratios) > NOISE else "better" if max(ratios) < 1 / NOISE else ""
 
 
 def why_not() -> str | None:
@@ -211,7 +212,30 @@ def export(revision: str, target: Path) -> Path:
     for path in (*(f"benchmarks/{name}" for name in FROM_CHECKOUT), *_SUPPORT_FROM_CHECKOUT):
         (target / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(CHECKOUT / path, target / path)
+    shutil.rmtree(target / _GO_MODULE, ignore_errors=True)
+    shutil.copytree(CHECKOUT / _GO_MODULE, target / _GO_MODULE)
     return target
+
+
+def copy_checkout(target: Path, checkout: Path = CHECKOUT) -> Path:
+    """Copy the files that git does not ignore into ``target``, with their uncommitted changes."""
+    command = ["git", "-C", str(checkout), "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    for name in set(subprocess.check_output(command, text=True).split("\0")):
+        if (checkout / name).is_file() or (checkout / name).is_symlink():
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(checkout / name, target / name, follow_symlinks=False)
+    return target
+
+
+def summarize(table: Sequence[common.Row]) -> str:
+    """Return the number of figures with each verdict."""
+    counts = Counter(row["verdict"].partition(":")[0] for row in table)
+    summary = ", ".join(f"{counts[verdict]} {verdict}" for verdict in Verdict) + "."
+    if counts[Verdict.UNDECIDED]:
+        summary += (
+            " An undecided figure may have changed: use an idle machine, or raise --minutes and --rounds."
+        )
+    return summary
 
 
 def main() -> None:
@@ -219,42 +243,53 @@ def main() -> None:
     slow = [each.label(row) for each in BENCHMARKS for row in each.slow]
     parser = common.parser("The checkout against a revision.", [*quick, *(f"{row} (slow)" for row in slow)])
     parser.add_argument("revision", metavar="REV", help="a commit, branch or tag")
-    parser.add_argument("--rounds", type=int, metavar="N", help="runs of each side (default 3, or 2)")
+    parser.add_argument(
+        "--rounds",
+        type=common.count,
+        default=Limits.rounds,
+        metavar="N",
+        help=f"the most runs of each side (default %(default)s); a verdict needs {MIN_PAIRS}",
+    )
+    parser.add_argument(
+        "--minutes",
+        type=common.duration,
+        default=Limits.seconds / 60,
+        metavar="M",
+        help="how long an undecided row is repeated (default %(default)g)",
+    )
     parser.add_argument(
         "--data", type=Path, metavar="DIR", help="keep the generated clusters there for reuse"
     )
     arguments = parser.parse_args()
-    if arguments.rounds is not None and arguments.rounds < 1:
-        parser.error("--rounds must be at least 1")
     wanted = common.chosen(quick + slow, arguments.only) if arguments.only else quick
+    batches = [(each, rows) for each in BENCHMARKS for rows in each.batches(wanted)]
+    limits = Limits(arguments.rounds, 60 * arguments.minutes, Limits.risk / len(batches))
     progress = common.Progress()
     table: list[common.Row] = []
     failures = []
     with tempfile.TemporaryDirectory(prefix="antrea-compare-") as temporary:
         scratch = Path(temporary)
         data = (arguments.data or scratch).resolve()
-        old = Side(arguments.revision, export(arguments.revision, scratch / "source"), scratch / "old")
-        new = Side("the checkout", CHECKOUT, scratch / "new")
-        old.compile()
-        new.compile()
-        for benchmark in BENCHMARKS:
-            rows = [row for row in benchmark.quick + benchmark.slow if benchmark.label(row) in wanted]
-            if not rows:
-                continue
-            found: dict[Side, list[Figures]] = {old: [], new: []}
+        old = Side(
+            arguments.revision, export(arguments.revision, scratch / "old/source"), scratch / "old/venv"
+        )
+        new = Side("the checkout", copy_checkout(scratch / "new/source"), scratch / "new/venv")
+
+        def measure(side: Side, benchmark: Benchmark, rows: Sequence[str], number: int) -> Figures:
+            step = f"round {number}" if number else "warm-up"
+            progress(f"{benchmark.label('; '.join(rows))}, {step}: {side.name}")
+            return side.measure(benchmark, rows, data / benchmark.module, seed=number)
+
+        for benchmark, rows in batches:
+            before, after = partial(measure, old, benchmark), partial(measure, new, benchmark)
             try:
-                if "{data}" in benchmark.options and not (data / benchmark.module).exists():
-                    progress(f"{benchmark.module}: generating the data, which would slow the first side")
-                    old.measure(benchmark, rows[:1], data / benchmark.module)
-                for number in range(arguments.rounds or benchmark.rounds):
-                    for side in (old, new) if number % 2 else (new, old):
-                        progress(f"{benchmark.module}, round {number + 1}: {side.name}")
-                        found[side].append(side.measure(benchmark, rows, data / benchmark.module))
+                before(rows, 0)
+                after(rows, 0)
+                table += rounds.compare(before, after, rows, limits)
             except BenchmarkFailed as failure:
                 failures.append(f"Not compared: {failure}")
-            else:
-                table += compared(found[old], found[new])
     common.finish(f"The checkout against {old.name}; {common.conditions()}", COLUMNS, table, arguments)
+    print(summarize(table))
     sys.exit("\n".join(failures) or 0)
 
 

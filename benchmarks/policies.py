@@ -168,7 +168,7 @@ async def agent(socket: str, run_dir: Path, events: Events) -> common.Row:
     clock.start(turns=False)
     before, cpu = node.flows, time.process_time()
     row: common.Row = {"s": await node.tell(events[0]), "CPU s": time.process_time() - cpu}
-    row |= {"flows": node.flows - before, "MB": round(memory("VmRSS:"))}
+    row |= {"flows": node.flows - before, "MB": memory("VmRSS:")}
     row |= {"change ms": 1000 * await node.tell(events[1]), "delete s": await node.tell(events[2])}
     row["longest step ms"] = 1000 * max(clock.steps + collections)
     if node.flows != before:

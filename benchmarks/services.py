@@ -133,7 +133,7 @@ async def _known(socket: str, run_dir: Path) -> tuple[Side, dict[str, Any], Cloc
         "Services": len(ports), "flows": len(side.programmer._installer.installed),
         "groups": len(side.programmer.groups_there()), "mods": mods, "s": seconds,
         "longest step ms": max(clock.steps) * 1000, "collection ms": max(collections) * 1000,
-        "MB": round(memory("VmRSS:")),
+        "MB": memory("VmRSS:"),
     }, clock  # fmt: skip
 
 

@@ -1,18 +1,19 @@
-"""benchmarks.compare: each side runs its own code, and a verdict needs all rounds."""
+"""benchmarks.compare: each side runs its own code under the same conditions."""
 
 from __future__ import annotations
 
+import subprocess
 from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 from benchmarks import common, compare
-from benchmarks.compare import Benchmark, BenchmarkFailed, Side, compared, export
+from benchmarks.compare import Benchmark, BenchmarkFailed, Side, copy_checkout, export
 
 TOY = """
 import json, sys, runtime
-rows = [{"row": "one", "s": runtime.SECONDS, "flows/s": 9, "samples": 3, "p99 ms": None}]
+rows = [{"row": "one", "s": runtime.SECONDS, "MB": hash("x"), "flows/s": 9, "samples": 3, "p99 ms": None}]
 json.dump(rows, open(sys.argv[1].removeprefix("--json="), "w"))
 """
 
@@ -24,25 +25,30 @@ def test_a_side_runs_its_own_modules_and_gives_times_and_sizes(tmp_path: Path) -
     (source / "runtime.py").write_text("SECONDS = 1.5")
     (source / "pyproject.toml").write_text("[project.scripts]")
     side = Side("v1", source, tmp_path / "environment")
-    assert side.measure(Benchmark("toy"), ["one"], tmp_path) == {("toy: one", "s"): 1.5}
+    first, again, other = (side.measure(Benchmark("toy"), ["one"], tmp_path, seed) for seed in (1, 1, 2))
+    assert first == {("toy: one", "s"): 1.5, ("toy: one", "MB"): again["toy: one", "MB"]}
+    assert first != other
     with pytest.raises(BenchmarkFailed, match=r"(?s)benchmarks\.packets of v1.*No module named"):
         side.measure(Benchmark("packets"), [], tmp_path)
 
 
-@pytest.mark.parametrize(
-    "after, ratio, spread, verdict",
-    [
-        ([3, 4, 6], 2, "1.50–3.00", "WORSE"),
-        ([1, 1, 1.5], 0.5, "0.50–0.75", "better"),
-        ([2, 4, 6], 2, "1.00–3.00", ""),
-        ([6], 3, "3.00–3.00", ""),
-        ([-1, 1], None, None, None),  # an event may come before the answer that it is measured from
-    ],
-)
-def test_a_verdict_needs_all_rounds(after: list[float], ratio: float, spread: str, verdict: str) -> None:
-    key = ("row", "s")
-    (row,) = compared([{key: 2}] * len(after), [{key: each, ("new row", "s"): 1} for each in after])
-    assert (row.get("ratio"), row.get("spread"), row.get("verdict")) == (ratio, spread, verdict)
+@pytest.mark.skipif(bool(compare.why_not()), reason=compare.why_not() or "")
+def test_the_copy_of_a_checkout_has_uncommitted_changes_but_no_ignored_files(tmp_path: Path) -> None:
+    checkout = tmp_path / "checkout"
+    changes = """
+        git init -q && touch edited deleted && git add . && rm deleted
+        printf new | tee edited added ignored && printf ignored >.gitignore
+    """
+    checkout.mkdir()
+    subprocess.run(["sh", "-ec", changes], cwd=checkout, check=True)
+    copied = {path.name: path.read_text() for path in copy_checkout(tmp_path / "copy", checkout).iterdir()}
+    assert copied == {"edited": "new", "added": "new", ".gitignore": "ignored"}
+
+
+def test_the_summary_warns_of_undecided_figures() -> None:
+    table = [{"verdict": each} for each in ("within 10%", "undecided", "undecided: not above 0")]
+    assert compare.summarize(table[:1]) == "0 WORSE, 0 better, 1 within 10%, 0 undecided."
+    assert "2 undecided. An undecided figure may have changed" in compare.summarize(table)
 
 
 @pytest.mark.parametrize("entry", compare.BENCHMARKS, ids=lambda entry: entry.module)
