@@ -1,8 +1,10 @@
 """Benchmark 1 and 3 controller replicas with up to 5,000 simulated agents.
 
     python -m benchmarks.scale [--only ROW] [--json FILE] [--nodes N] [--churn N] [--seconds S] [--samples N]
+                               [--repeat N]
 
-All rows share one cluster (`benchmarks.scale.dataset`), whose Pods are replaced throughout. The phases are:
+All rows share one cluster (`benchmarks.scale.dataset`), whose Pods are replaced throughout. Each run of a row
+has new replicas and new tokens, so no cache is warm. The phases are:
 
 - **connect**: all agents connect at once and request their full state. *synced s* ends when the last has it,
   and *s* when the last has reported its policies as realized.
@@ -11,14 +13,19 @@ All rows share one cluster (`benchmarks.scale.dataset`), whose Pods are replaced
 - **failover**: in the largest row with three replicas, a standby is killed and its agents move.
 - **all**: the health checks and Lease renewals during all of these.
 
+With ``--repeat``, each phase has three lines: the median, the lowest and the highest value of every column.
+
 The exit status is 1 if a health check failed or the Lease was lost, except with ``--smoke``.
 """
 
 from __future__ import annotations
 
 import asyncio
+import statistics
 import sys
 from argparse import Namespace
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from benchmarks import common
 from benchmarks.scale import controller
@@ -26,8 +33,8 @@ from benchmarks.scale.dataset import NODES_PER_NAMESPACE
 
 NODES = 5000
 COLUMNS = [
-    "row", "phase", "s", "synced s", "p50 ms", "p99 ms", "Pods/s", "CPU s", "peak MB", "KiB/agent",
-    "API CPU s", "API requests", "agents' CPU s", "retries", "failed reports", "slowest probe s",
+    "row", "phase", "of the runs", "s", "synced s", "p50 ms", "p99 ms", "Pods/s", "CPU s", "peak MB",
+    "KiB/agent", "API CPU s", "API requests", "agents' CPU s", "retries", "failed reports", "slowest probe s",
     "failed probes", "Lease gap s", "Lease lost",
 ]  # fmt: skip
 
@@ -41,16 +48,35 @@ def rows(nodes: int) -> dict[str, tuple[int, int]]:
     }
 
 
+def summarize(runs: Sequence[Sequence[common.Row]]) -> list[common.Row]:
+    """Return the phases of a single run, or the median and the extremes of each phase of several."""
+    if len(runs) == 1:
+        return list(runs[0])
+    return [
+        {column: _combine([run[column] for run in phase], function) for column in phase[0]}
+        | {"of the runs": name}
+        for phase in zip(*runs, strict=True)
+        for name, function in (("median", statistics.median), ("lowest", min), ("highest", max))
+    ]
+
+
+def _combine(values: Sequence[Any], function: Callable[..., Any]) -> Any:
+    if isinstance(values[0], list):  # one value for each replica
+        return [round(function(each), 1) for each in zip(*values, strict=True)]
+    return values[0] if isinstance(values[0], str) else function(values)
+
+
 async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
     progress, sizes = common.Progress(), rows(arguments.nodes)
     chosen = common.chosen(list(sizes), arguments.only)
-    measured: list[common.Row] = []
+    runs: dict[str, list[list[common.Row]]] = {row: [] for row in chosen}
     async with controller.running(arguments.nodes, progress) as bench:
-        for row in chosen:
-            progress(row)
+        for row in common.by_turns(chosen, arguments.repeat):
+            progress(f"{row}, run {len(runs[row]) + 1} of {arguments.repeat}")
             agents, replicas = sizes[row]
             await bench.start_replicas(replicas)
-            measured += [{"row": row, **phase} for phase in await bench.measure(agents, arguments)]
+            runs[row].append(await bench.measure(agents, arguments))
+        measured = [{"row": row, **phase} for row in chosen for phase in summarize(runs[row])]
         return f"{bench.dataset.summary}; {common.conditions()}", measured
 
 
@@ -62,6 +88,7 @@ def main() -> None:
         "--seconds", type=common.duration, default=10, help="of the steady phase (default 10)"
     )
     parser.add_argument("--samples", type=int, default=10, help="policies that are created (default 10)")
+    parser.add_argument("--repeat", type=common.count, default=1, help="runs of each row (default 1)")
     arguments = parser.parse_args()
     if not NODES_PER_NAMESPACE <= arguments.nodes <= 50_000 or arguments.samples < 1:
         parser.error(f"--nodes must be between {NODES_PER_NAMESPACE} and 50000, and --samples at least 1")

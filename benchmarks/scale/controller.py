@@ -56,9 +56,7 @@ class Bench:
         self._health = Health()
 
     async def start_replicas(self, count: int) -> None:
-        """Replace the running replicas, unless there are ``count`` of them."""
-        if len(self._replicas) == count:
-            return
+        """Replace the running replicas with new ones, whose caches are empty."""
         await self.stop_replicas()
         await self._cluster.kube.delete(LEASES.path(namespace="kube-system"))  # or it would have to expire
         for _ in range(count):
@@ -118,8 +116,9 @@ class Bench:
         return rows
 
     async def _issue_tokens(self, agents: int) -> None:
+        """Give each agent a new token, because kube-apiserver caches the tokens that it has reviewed."""
         path = SERVICE_ACCOUNTS.path("antrea-agent", "kube-system", "token")
-        for node in map(node_name, range(len(self._tokens), agents)):
+        for node in map(node_name, range(agents)):
             spec = {"boundObjectRef": {"apiVersion": "v1", "kind": "Node", "name": node}}
             response = await self._cluster.kube.create(path, {"spec": spec | {"expirationSeconds": 86400}})
             self._tokens[node] = json.loads(response)["status"]["token"]
@@ -206,6 +205,7 @@ class Bench:
             times.append(1000 * seen["last"])
             await self._wait_for("reported")
         await self._cluster.kube.delete(CLUSTER_POLICIES.path())
+        self._progress(f"  ms to the last agent, in order: {'; '.join(map(common.text, times))}")
         return percentiles(times)
 
 

@@ -1,0 +1,52 @@
+"""How benchmarks order, summarize and end their runs."""
+
+import subprocess
+import sys
+
+import pytest
+
+from benchmarks import common
+from benchmarks.scale.__main__ import summarize
+from tests.support.release import CHECKOUT
+
+TERMINATED = """
+import asyncio, signal
+from benchmarks import common
+
+async def measure():
+    try:
+        asyncio.get_running_loop().call_soon(signal.raise_signal, signal.SIGTERM)
+        await asyncio.Event().wait()
+    finally:
+        signal.raise_signal(signal.SIGTERM)
+        await asyncio.to_thread(print, "cleaned up")
+
+signal.signal(signal.SIGINT, signal.{})
+common.parser("", [])
+asyncio.run(measure())
+"""
+
+
+@pytest.mark.parametrize("sigint", ["default_int_handler", "SIG_IGN"])
+def test_sigterm_lets_a_benchmark_clean_up(sigint):
+    command = [sys.executable, "-c", TERMINATED.format(sigint)]
+    done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=60)
+    assert done.stdout == "cleaned up\n"
+    assert done.returncode != 0
+
+
+def test_the_sides_take_turns_at_going_first():
+    assert "".join(common.by_turns("ab", 3)) == "abbaab"
+
+
+def test_repeated_scale_runs_give_the_median_and_keep_a_single_failure():
+    runs = [
+        [{"phase": "all", "CPU s": seconds, "Lease lost": lost}]
+        for seconds, lost in (([1, 6], 0), ([9, 5], 1), ([2, 4], 0))
+    ]
+    assert summarize(runs[:1]) == runs[0]
+    assert summarize(runs) == [
+        {"phase": "all", "of the runs": "median", "CPU s": [2, 5], "Lease lost": 0},
+        {"phase": "all", "of the runs": "lowest", "CPU s": [1, 4], "Lease lost": 0},
+        {"phase": "all", "of the runs": "highest", "CPU s": [9, 6], "Lease lost": 1},
+    ]
