@@ -3,12 +3,14 @@
     python -m benchmarks.apiserver [--only ROW] [--json FILE] [--scale F] [--repeat N]
 
 Both hold 10,000 AddressGroups of four Pods each and do the same authentication and authorization. The
-compiled load generator (benchmarks.load) uses a ServiceAccount token over TLS and HTTP/1.1.
+compiled load generator (benchmarks.load) uses a ServiceAccount token over TLS and HTTP/1.1. The servers
+alternate, and the results are medians of ``--repeat`` rounds.
 
 - **list**: median seconds from the request to the last byte, and uncompressed MB. kube-apiserver serves
   custom resources only as JSON, so its protobuf row uses ConfigMaps of the same size.
 - **watchers**: median ms from a write request to the JSON event at the first and last watcher, and to the
-  response. kube-apiserver's times include the etcd write; ours include computing the group.
+  response. The work differs: kube-apiserver writes to etcd, and ours computes the group in memory. *fan-out*,
+  from the first watcher to the last, excludes both.
 - **small gets**: requests per second for one object, and latency in ms. *aggregated* reaches our server
   through kube-apiserver.
 """
@@ -16,8 +18,8 @@ compiled load generator (benchmarks.load) uses a ServiceAccount token over TLS a
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -52,6 +54,7 @@ COLUMNS = [
     "MB",
     "first event ms",
     "last event ms",
+    "fan-out ms",
     "answer ms",
     "requests/s",
     "p50 ms",
@@ -61,7 +64,8 @@ OURS, THEIRS, AGGREGATED = "antrea-py", "kube-apiserver", "aggregated"
 
 GROUPS = 10_000
 CONNECTIONS = 32  # for creating the objects
-SECONDS = 5.0  # duration of a GET run
+SECONDS = 1.0  # of GET requests in a round
+WARM_UP, CHANGES = 3, 5  # in a round
 PATIENCE = 60.0
 GROUP = "benchmark.example.com"
 PATH = "/apis/controlplane.antrea.io/v1beta2/addressgroups"
@@ -208,99 +212,71 @@ class Bench:
     def __init__(self, servers: Servers, repeat: int) -> None:
         self._servers = servers
         self._repeat = repeat
+        self._serials = itertools.count()  # a patch that changes nothing causes no event
 
-    async def list(self, accept: str) -> Sequence[common.Row]:
-        servers = self._servers
-        instead = MAPS_PATH if accept == PROTOBUF else CUSTOM_PATH
-        rows = []
-        for name, target, path in (
-            (OURS, servers.ours, PATH),
-            (THEIRS, servers.theirs, instead),
-            (AGGREGATED, servers.theirs, PATH),
-        ):
-            found = await servers.generator(
-                "list", target=target, path=path, accept=accept, repeat=self._repeat
-            )
-            rows.append(
-                {"server": name, "s": statistics.median(found["seconds"]), "MB": found["bytes"] / 1e6}
-            )
-        return rows
+    async def _list(self, target: load.Answer, path: str, accept: str) -> common.Row:
+        if path == CUSTOM_PATH and accept == PROTOBUF:
+            path = MAPS_PATH
+        # The first request warms the caches of tokens and permissions.
+        found = await self._servers.generator("list", target=target, path=path, accept=accept, repeat=2)
+        return {"s": found["seconds"][-1], "MB": found["bytes"] / 1e6}
 
-    async def watch(self, watchers: int) -> Sequence[common.Row]:
-        servers = self._servers
-        patch = '{"metadata":{"annotations":{"benchmark":"%d"}}}'
-        rows = []
-        for name, target, path in ((OURS, servers.ours, PATH), (THEIRS, servers.theirs, CUSTOM_PATH)):
-            version = await servers.version(path, target)
-            query = f"{path}?watch=1&resourceVersion={version}"
-            await servers.generator(
-                "watch",
-                target=target,
-                watches=[{"path": query}] * common.size(watchers, smoke=1),
-                until="headers",
-                accept=JSON_FORM,
-            )
-            await common.pause(1)
-            seen = []
-            for number in range(3 + 5 * self._repeat):
-                written: dict[str, Any] = {"method": "POST", "path": served.CHANGE, "body": "{}"}
-                if name is THEIRS:
-                    written = {
-                        "method": "PATCH",
-                        "path": f"{path}/{servers.names[0]}",
-                        "body": patch % number,
-                        "contentType": "application/merge-patch+json",
-                    }
-                seen.append(await servers.generator("change", target=target, seconds=PATIENCE, **written))
-                await asyncio.sleep(0.05)
-            await servers.generator("leave")
-            seen = seen[3:]  # discard the warm-up
+    async def _watch(self, target: load.Answer, path: str, watchers: int) -> common.Row:
+        generator = self._servers.generator
+        query = f"{path}?watch=1&resourceVersion={await self._servers.version(path, target)}"
+        watches = [{"path": query}] * common.size(watchers, smoke=1)
+        await generator("watch", target=target, watches=watches, until="headers", accept=JSON_FORM)
+        await common.pause(1)
+        samples = []
+        for _ in range(WARM_UP + CHANGES):
+            seen = await generator("change", target=target, seconds=PATIENCE, **self._write_request(path))
+            first, last, answer = (1000 * seen[key] for key in ("first", "last", "answer"))
+            sample = {"first event ms": first, "last event ms": last, "answer ms": answer}
+            samples.append(sample | {"fan-out ms": last - first} if watchers > 1 else sample)
+            await asyncio.sleep(0.05)
+        await generator("leave")
+        return common.medians(samples[WARM_UP:])
 
-            def middle(key: str, seen: list[load.Answer] = seen) -> float:
-                return statistics.median(one[key] for one in seen) * 1000
+    def _write_request(self, path: str) -> dict[str, Any]:
+        if path == PATH:
+            return {"method": "POST", "path": served.CHANGE, "body": "{}"}
+        return {
+            "method": "PATCH",
+            "path": f"{path}/{self._servers.names[0]}",
+            "body": json.dumps({"metadata": {"annotations": {"benchmark": str(next(self._serials))}}}),
+            "contentType": "application/merge-patch+json",
+        }
 
-            rows.append(
-                {
-                    "server": name,
-                    "first event ms": middle("first"),
-                    "last event ms": middle("last"),
-                    "answer ms": middle("answer"),
-                }
-            )
-        return rows
+    async def _get(self, target: load.Answer, path: str, connections: int) -> common.Row:
+        found = await self._servers.generator(
+            "rate",
+            target=target,
+            path=f"{path}/{self._servers.names[0]}",
+            accept=JSON_FORM,
+            connections=connections,
+            seconds=common.size(SECONDS, smoke=0.1),
+        )
+        return {
+            "requests/s": found["requests"] / found["seconds"],
+            "p50 ms": found["p50"] * 1000,
+            "p99 ms": found["p99"] * 1000,
+        }
 
-    async def get(self, connections: int) -> Sequence[common.Row]:
-        servers = self._servers
-        rows = []
-        for name, target, path in (
-            (OURS, servers.ours, PATH),
-            (THEIRS, servers.theirs, CUSTOM_PATH),
-            (AGGREGATED, servers.theirs, PATH),
-        ):
-            found = await servers.generator(
-                "rate",
-                target=target,
-                path=f"{path}/{servers.names[0]}",
-                accept=JSON_FORM,
-                connections=connections,
-                seconds=common.size(SECONDS, smoke=0.1),
-            )
-            rows.append(
-                {
-                    "server": name,
-                    "requests/s": found["requests"] / found["seconds"],
-                    "p50 ms": found["p50"] * 1000,
-                    "p99 ms": found["p99"] * 1000,
-                }
-            )
-        return rows
+    async def _measure_once(self, row: str, target: load.Answer, path: str) -> common.Row:
+        if row in LISTS:
+            return await self._list(target, path, LISTS[row])
+        if row in WATCHES:
+            return await self._watch(target, path, WATCHES[row])
+        return await self._get(target, path, GETS[row])
 
     async def measure(self, row: str) -> Sequence[common.Row]:
-        if row in LISTS:
-            return await self.list(LISTS[row])
-        if row in WATCHES:
-            return await self.watch(WATCHES[row])
-        return await self.get(GETS[row])
+        sides = {OURS: (self._servers.ours, PATH), THEIRS: (self._servers.theirs, CUSTOM_PATH)}
+        if row not in WATCHES:
+            sides[AGGREGATED] = (self._servers.theirs, PATH)
+        runs: dict[str, list[common.Row]] = {name: [] for name in sides}
+        for name in common.by_turns(sides, self._repeat):
+            runs[name].append(await self._measure_once(row, *sides[name]))
+        return [{"server": name, **common.medians(found)} for name, found in runs.items()]
 
 
 async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
@@ -321,7 +297,7 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
 def main() -> None:
     parser = common.parser("Our API server beside kube-apiserver.", ROWS)
     parser.add_argument("--scale", type=float, default=1.0, help="of the 10,000 groups (default 1)")
-    parser.add_argument("--repeat", type=int, default=5, help="lists per row; five times as many changes")
+    parser.add_argument("--repeat", type=common.count, default=5, help="rounds per row (default 5)")
     arguments = parser.parse_args()
     title, rows = asyncio.run(run(arguments))
     common.finish(title, COLUMNS, rows, arguments)

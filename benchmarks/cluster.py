@@ -18,8 +18,9 @@ four minutes on two idle cores; ``--keep DIR`` saves etcd's data for reuse.
   policy created and deleted.
 - **kubectl**, **antctl**: the whole command through kube-apiserver, median of three runs.
 
-With ``--upstream`` (needs root), that directory's antrea-controller and antctl alternate with ours in all
-rows except *start*. Results are medians of ``--repeat`` rounds, each with a new controller.
+With ``--upstream`` (needs root), that directory's antrea-controller and antctl alternate with ours.
+Results are medians of ``--repeat`` rounds, each with a new controller, after one unmeasured start of each.
+Upstream's *start* ends when its metrics, polled ten times a second, show that its work queues are empty.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from typing import Any
 import yaml
 
 from benchmarks import common, filling, load, upstream
-from benchmarks.common import Progress
+from benchmarks.common import Progress, medians
 from client.resources import NAMESPACES as NAMESPACE_RESOURCE
 from client.resources import NETWORK_POLICIES, NODES, PODS
 from tests.controller.control_plane import ControlPlane
@@ -60,8 +61,9 @@ COMMANDS = (
 )
 ROWS = [START, CONNECT, POLICY, *COMMANDS]
 COLUMNS = [
-    "row", "s", "peak RSS MB", "RSS growth MB", "sent MB", "API alone s", "API share %", "controller CPU s",
-    "API CPU s", "clients' CPU s", "command CPU s", "retries", "p50 ms", "p99 ms", "API alone ms",
+    "row", "s", "range", "peak RSS MB", "RSS growth MB", "sent MB", "API alone s", "API share %",
+    "controller CPU s", "API CPU s", "clients' CPU s", "command CPU s", "retries", "p50 ms", "p99 ms",
+    "API alone ms",
 ]  # fmt: skip
 WATCHED = ("networkpolicies", "appliedtogroups", "addressgroups")
 WATCHERS = 40  # nodes that watch while policies are created
@@ -108,6 +110,7 @@ class InstalledPlane(ControlPlane):
 
     def _spawn(self, name: str, *command: str, **environment: str) -> None:
         program = Path(sys.executable).with_name("antrea-controller")
+        environment["PYTHONDONTWRITEBYTECODE"] = ""  # the image has bytecode too
         super()._spawn(name, str(program), *command[command.index("--config") :], **environment)
 
     def start_upstream(self, program: Path) -> None:
@@ -152,6 +155,9 @@ class Bench:
         await self.plane.start_api()
         await self.plane.bootstrap()
         # kube-apiserver compiles the new CRDs and admission policies in the background.
+        await self._until_api_is_idle()
+
+    async def _until_api_is_idle(self) -> None:
         await eventually(
             partial(self.api.idle, 0.05),
             "kube-apiserver is idle",
@@ -160,17 +166,14 @@ class Bench:
             ignoring=API_ERRORS,
         )
 
-    async def change_to(self, theirs: Path | None) -> None:
-        """Start a new controller from ``theirs`` (ours if None) and wait until it is idle."""
+    async def change_to(self, theirs: Path | None) -> common.Row:
+        """Measure the start of a new controller from ``theirs`` (ours if None), and wait until it is idle."""
         if "controller" in self.plane.processes:
             await self.plane.kill("controller")
+        await self._until_api_is_idle()
         self._programs = theirs or Path(sys.executable).parent
-        if theirs is None:
-            await self._start()
-        else:
-            self.plane.start_upstream(theirs / "antrea-controller")
+        start = await self._start(theirs)
         await self._running()
-        # Upstream does not report when its initial computation is done.
         await eventually(
             partial(self.controller.idle, 0.03),
             "the controller is idle",
@@ -178,6 +181,7 @@ class Bench:
             interval=0.05,
             ignoring=API_ERRORS,
         )
+        return start
 
     async def measure(self, row: str, arguments: Namespace) -> common.Row:
         match row:
@@ -191,26 +195,29 @@ class Bench:
 
     # --- start ---
 
-    async def _until_computed(self) -> None:
-        await eventually(
-            lambda: COMPUTED in self.plane.log("controller"),
-            "the state is computed",
-            timeout=PATIENCE,
-            interval=0.05,
-        )
+    async def _start(self, theirs: Path | None = None) -> common.Row:
+        async def has_computed() -> bool:
+            log = self.plane.log("controller")
+            if self.plane.processes["controller"].poll() is not None:
+                raise RuntimeError(f"antrea-controller has ended: {log[-2000:]}")
+            if theirs:
+                return await upstream.has_computed(log, self.plane.controller_port, self._content.policies)
+            return COMPUTED in log
 
-    async def _start(self) -> common.Row:
-        log = self.plane.directory / "controller.log"
-        log.unlink(missing_ok=True)
+        (self.plane.directory / "controller.log").unlink(missing_ok=True)
         api_before = self.api.cpu()
         began = time.monotonic()
-        await self.plane.start_controller(wait=False)
-        text = ""
-        while COMPUTED not in text:
-            if time.monotonic() - began > PATIENCE or self.plane.processes["controller"].poll() is not None:
-                raise RuntimeError(f"antrea-controller does not compute its state: {text[-2000:]}")
-            await asyncio.sleep(0.01)
-            text = log.read_text()
+        if theirs:
+            self.plane.start_upstream(theirs / "antrea-controller")
+        else:
+            await self.plane.start_controller(wait=False)
+        await eventually(
+            has_computed,
+            "the state is computed",
+            timeout=PATIENCE,
+            interval=0.1 if theirs else 0.01,
+            ignoring=API_ERRORS,
+        )
         return {
             "s": time.monotonic() - began,
             "peak RSS MB": self.controller.megabytes("VmHWM"),
@@ -418,18 +425,20 @@ async def _by_turns(
     await bench.plane.kube.delete(OURS_ONLY)  # kubectl would query it, and upstream does not serve it
     sides = {"here": None, "upstream": arguments.upstream.resolve()}
     runs: dict[str, list[common.Row]] = {f"{row}, {side}": [] for row in rows for side in sides}
-    for _ in range(arguments.repeat):
-        for side, programs in sides.items():
-            await bench.change_to(programs)
-            for row in rows:
-                found = await bench.measure(row, arguments)
-                progress(f"{row}, {side}: {'; '.join(map(common.text, found.values()))}")
-                runs[f"{row}, {side}"].append(found)
-    return [{"row": row, **medians(found)} for row, found in runs.items()]
+    for side, programs in sides.items():
+        progress(f"warm-up, {side}")
+        await bench.change_to(programs)
+    for side in common.by_turns(sides, arguments.repeat):
+        start = await bench.change_to(sides[side])
+        for row in rows:
+            found = start if row == START else await bench.measure(row, arguments)
+            progress(f"{row}, {side}: {'; '.join(map(common.text, found.values()))}")
+            runs[f"{row}, {side}"].append(found)
+    return [{"row": row, **medians(found), "range": _seconds_range(found)} for row, found in runs.items()]
 
 
-def medians(runs: list[common.Row]) -> common.Row:
-    return {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+def _seconds_range(runs: list[common.Row]) -> str | None:
+    return common.value_range([run["s"] for run in runs]) if "s" in runs[0] else None
 
 
 @asynccontextmanager
@@ -455,7 +464,7 @@ async def run(arguments: Namespace) -> tuple[str, list[common.Row]]:
     with tempfile.TemporaryDirectory(prefix="bench-cluster-") as directory:
         async with running(size, arguments.keep, Path(directory), progress) as bench:
             if arguments.upstream:
-                measured = await _by_turns(bench, [row for row in rows if row != START], arguments, progress)
+                measured = await _by_turns(bench, rows, arguments, progress)
             else:
                 for row in rows:
                     progress(row)
@@ -470,7 +479,7 @@ def main() -> None:
     parser.add_argument(
         "--keep", metavar="DIR", type=Path, help="keep the filled etcd there, and use it again"
     )
-    parser.add_argument("--repeat", type=int, default=3, help="starts of the controller (default 3)")
+    parser.add_argument("--repeat", type=common.count, default=3, help="starts of the controller (default 3)")
     parser.add_argument("--nodes", type=int, help="how many there are (default: 1,000 times the scale)")
     parser.add_argument("--samples", type=int, default=300, help="policies that are created (default 300)")
     parser.add_argument("--upstream", metavar="DIR", type=Path, help="with its antrea-controller and antctl")

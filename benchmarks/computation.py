@@ -7,13 +7,15 @@
 - **start**: seconds from the raw JSON lists to the same point. The lists are paginated, as from
   kube-apiserver; reading a page from its file is not counted.
 - **peak RSS**: measured in the *start* process, with all of antrea-controller's imports loaded.
-- **upstream**: elapsed seconds of upstream's benchmark for that cluster, which encodes no events. PROGRAM is
-  the test binary of its package pkg/controller/networkpolicy; its runs alternate with *compute*.
+- **elapsed**, **upstream**: with ``--upstream``, the elapsed seconds of *compute* and of upstream's benchmark
+  for that cluster, which reports no CPU time. The two alternate, and **speedup** is the median of upstream /
+  elapsed. PROGRAM is the test binary of pkg/controller/networkpolicy. It does less work: it encodes no
+  events, and ends before it computes the members of applied-to groups.
 - **events**: ADDED events of address groups, applied-to groups and policies.
 
-Seconds are CPU time, since the work is single-threaded and never waits. Each measurement uses a new process,
-and the median is shown. One row changes a Pod's IP in the fully loaded first cluster and measures the time
-until the events are encoded.
+Other seconds are CPU time, since the work is single-threaded and never waits. Each measurement uses a new
+process, and the median is shown. One row changes a Pod's IP in the fully loaded first cluster and measures
+the time until the events are encoded.
 
 The *steps* rows run the controller's core (benchmarks.steps) with 1,000 nodes watching. For each event they
 report the longest event-loop step and iteration (a timer's worst delay) in CPU time, and the seconds until
@@ -57,9 +59,12 @@ UPSTREAM = {  # upstream's names for the cluster shapes
 COLUMNS = [
     "shape",
     "compute s",
-    "upstream s",
     "start s",
     "peak RSS MB",
+    "elapsed s",
+    "upstream s",
+    "speedup",
+    "speedup range",
     "address groups",
     "applied-to groups",
     "policies",
@@ -158,12 +163,12 @@ def measure_compute(directory: Path) -> dict[str, Any]:
     gc.collect()
     gc.freeze()
     gc.disable()  # as the controller does while it loads
-    started = time.process_time()
+    started, began = time.process_time(), time.perf_counter()
     for upsert, objects in decoded:
         for each in objects:
             upsert(each)
     encoder.encode(graph.flush())
-    return {"compute s": time.process_time() - started}
+    return {"compute s": time.process_time() - started, "elapsed s": time.perf_counter() - began}
 
 
 def load(directory: Path) -> tuple[Any, Encoder, float]:
@@ -223,7 +228,7 @@ def measure_change(directory: Path) -> dict[str, Any]:
         times.append((time.perf_counter() - started) * 1000)
     assert encoder.modified == len(times), "each change of a pod has to change one address group"
     cuts = statistics.quantiles(times, n=100)
-    return {"p50 ms": round(cuts[49], 4), "p99 ms": round(cuts[98], 4)}
+    return {"p50 ms": cuts[49], "p99 ms": cuts[98]}
 
 
 MEASURES = {
@@ -257,6 +262,22 @@ def upstream_seconds(program: Path, shape: str) -> float:
     if found is None:
         sys.exit(f"--upstream: {program} has no {name}")
     return int(found[1]) / 1e9
+
+
+def against_upstream(program: Path, shape: str, directory: Path, times: int) -> dict[str, Any]:
+    """Alternate *compute* with upstream's benchmark, and compare their elapsed times."""
+    ours, theirs = [], []
+    for is_ours in common.by_turns((True, False), times):
+        if is_ours:
+            ours.append(fresh_process("compute", directory))
+        else:
+            theirs.append(upstream_seconds(program, shape))
+    speedups = [seconds / run["elapsed s"] for run, seconds in zip(ours, theirs, strict=True)]
+    return _medians(ours) | {
+        "upstream s": statistics.median(theirs),
+        "speedup": statistics.median(speedups),
+        "speedup range": common.value_range(speedups),
+    }
 
 
 def _medians(results: list[dict[str, Any]]) -> dict[str, Any]:
@@ -310,22 +331,25 @@ class Bench:
             progress("  loading, then connecting")
             return repeated("connect", directory, self._times)
         progress(f"  compute and start, {self._times} times")
-        runs = []
-        for _ in range(self._times):
-            runs.append(fresh_process("compute", directory))
-            if self._upstream and shape in UPSTREAM:
-                runs[-1]["upstream s"] = upstream_seconds(self._upstream, shape)
-        return _medians(runs) | repeated("start", directory, self._times)
+        if self._upstream and shape in UPSTREAM:
+            compute = against_upstream(self._upstream, shape, directory, self._times)
+        else:
+            compute = {"compute s": repeated("compute", directory, self._times)["compute s"]}
+        return compute | repeated("start", directory, self._times)
 
 
 def main() -> None:
     parser = common.parser("The computation on upstream's start-up shapes.", ROWS)
-    parser.add_argument("--repeat", type=int, default=3, help="processes per measurement (default 3)")
+    parser.add_argument(
+        "--repeat", type=common.count, default=3, help="processes per measurement (default 3)"
+    )
     parser.add_argument("--data", type=Path, help="keep the generated lists in this directory")
     parser.add_argument("--upstream", metavar="PROGRAM", type=Path, help="its compiled test")
     parser.add_argument("--measure", choices=MEASURES, help=argparse.SUPPRESS)
     parser.add_argument("--generate", choices=shapes.SHAPES, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
+    if arguments.upstream and common.is_smoke_run():
+        parser.error("--smoke cannot shrink upstream's clusters: omit it or --upstream")
     if arguments.generate:
         shapes.write(shapes.SHAPES[arguments.generate], arguments.data)
         return
@@ -333,7 +357,7 @@ def main() -> None:
         import_everything()
         print(json.dumps(MEASURES[arguments.measure](arguments.data)))
         return
-    title = f"Computation; median of {arguments.repeat} processes each"
+    title = f"Computation; median of {arguments.repeat} processes each; {common.conditions()}"
     with tempfile.TemporaryDirectory(prefix="antrea-benchmark-") as temporary:
         bench = Bench(arguments.data or Path(temporary), arguments.repeat, arguments.upstream)
         common.run(title, COLUMNS, ROWS, bench.measure, arguments)

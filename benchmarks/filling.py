@@ -50,9 +50,13 @@ class Content:
     namespaces: dict[str, list[tuple[str, str]]]  # name → (label key, node) of each Pod
 
     @property
+    def policies(self) -> int:
+        return 3 * len(self.namespaces)
+
+    @property
     def summary(self) -> str:
         count = len(self.namespaces)
-        return f"{count:,} namespaces, {4 * count:,} pods on {self.nodes:,} nodes, {3 * count:,} policies"
+        return f"{count:,} namespaces, {4 * count:,} pods on {self.nodes:,} nodes, {self.policies:,} policies"
 
 
 def node_name(number: int) -> str:

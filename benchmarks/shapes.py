@@ -277,7 +277,7 @@ def policy_per_pod(cluster: Cluster) -> None:
         cluster.pod(name, one)
         cluster.pod(name, two)
         cluster.policy(name, f"np-{number}-a", one, ingress={"podSelector": _selector(two)})
-        cluster.policy(name, f"np-{number}-b", two, egress={"podSelector": _selector(one)})
+        cluster.policy(name, f"np-{number}-b", two, ingress={"podSelector": _selector(one)})
 
 
 def policy_per_entity(cluster: Cluster) -> None:

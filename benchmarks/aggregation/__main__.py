@@ -10,7 +10,6 @@ import argparse
 import asyncio
 import json
 import os
-import statistics
 import sys
 import tempfile
 import time
@@ -177,19 +176,18 @@ async def _compare(lab: Lab, chosen: Sequence[str], arguments: argparse.Namespac
     programs = {"here": command(NAME), **{path: path for path in arguments.upstream}}
     for row in chosen:
         runs: dict[str, list[dict[str, float]]] = {name: [] for name in programs}
-        for _ in range(arguments.repeat):
-            for name, measured in runs.items():
-                measured.append(
-                    await bench.measure(programs[name], row, Load(arguments.flows, arguments.pairs))
-                )
-                progress(f"{row}, {name}: {'; '.join(map(common.text, measured[-1].values()))}")
+        for name in common.by_turns(programs, arguments.repeat):
+            runs[name].append(
+                await bench.measure(programs[name], row, Load(arguments.flows, arguments.pairs))
+            )
+            progress(f"{row}, {name}: {'; '.join(map(common.text, runs[name][-1].values()))}")
         rows += [{"way": f"{row}, {name}", **_summary(measured)} for name, measured in runs.items()]
     return rows
 
 
 def _summary(runs: Sequence[dict[str, float]]) -> common.Row:
     rates = [run["records/s"] for run in runs]
-    medians = {column: statistics.median(run[column] for run in runs) for column in runs[0]}
+    medians = common.medians(runs)
     return {**medians, "least": min(rates), "most": max(rates), "lost": sum(run["lost"] for run in runs)}
 
 
