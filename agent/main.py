@@ -3,7 +3,7 @@
     Node object ─▶ bridge, gateway, tunnel ─▶ Node flows
     controller ──▶ policies ───────────────▶ rule flows ──▶ one diff ──▶ OVS
     CNI, OVSDB ──▶ Pod interfaces ─────────▶ Pod flows
-    Node objects ▶ peers ──────────────────▶ flows and routes to the peers
+    other Nodes ─▶ peers ──────────────────▶ flows and routes to the peers
 
 ``agent/assembly.py`` builds the shared components, ``agent/registry.py`` lists the features, and
 ``agent/core/feature.py`` defines their lifecycle.

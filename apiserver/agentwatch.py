@@ -12,6 +12,8 @@ Markers of already known Pods precede the first BOOKMARK, or come immediately on
 ``beats=1`` requests a heartbeat BOOKMARK every 0.2 s, so that an agent can detect a hung replica and fail
 over. This is costly with a thousand nodes, so an agent with only one controller does not request it.
 ``beatFactor=N`` multiplies the period by N. An older controller ignores it, which is harmless.
+
+Further resources are sent only on request, because an older agent rejects unknown kinds.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aiohttp import web
 
@@ -45,7 +47,10 @@ BEAT = 0.2  # seconds
 
 
 class AgentWatch:
-    """Serves the multiplexed watch. The initial state is sent in the order of ``infos``."""
+    """Serves the multiplexed watch. The initial state is sent in the order of ``infos``.
+
+    ``optional`` has further resources, by the query parameter and value that request each.
+    """
 
     def __init__(
         self,
@@ -53,9 +58,11 @@ class AgentWatch:
         infos: Sequence[ResourceInfo],
         known_pods: KnownPods | None = None,
         watch_limit: int = 262_144,
+        optional: Mapping[tuple[str, str], ResourceInfo] | None = None,
     ) -> None:
         self._stores = stores
         self._infos = {info.store: info for info in infos}
+        self._optional = optional or {}
         self._known_pods = known_pods or (lambda _node: ())
         self._watch_limit = watch_limit
         self._listening: Counter[tuple[str, int]] = Counter()  # watches with heartbeats, by node and factor
@@ -75,7 +82,10 @@ class AgentWatch:
         listener = node, _beat_factor(ctx.query.get("beatFactor", "1"))
         form = negotiate(ctx.http.headers.get("Accept", ""), served=(JSON, PROTOBUF), watch=True, table=False)
         media = Media.PROTOBUF if form.media == PROTOBUF else Media.JSON
-        encoder = BodyEncoder(media, self._infos, node, self._stores.frames)
+        infos = self._infos | {
+            info.store: info for (key, value), info in self._optional.items() if ctx.query.get(key) == value
+        }
+        encoder = BodyEncoder(media, infos, node, self._stores.frames)
         watcher = Watcher(
             Selection(node=node),
             limit=self._watch_limit,
@@ -84,7 +94,7 @@ class AgentWatch:
             on_close=aborter(ctx.http),
         )
         await self._stores.turn()
-        snapshot = self._stores.watch(self._infos, watcher.selection, version or None, watcher)
+        snapshot = self._stores.watch(infos, watcher.selection, version or None, watcher)
         first: list[bytes] = []
         pods = [Marker(*pod) for pod in self._known_pods(node)]
         if version:

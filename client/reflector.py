@@ -30,7 +30,7 @@ from client.protobuf_listing import MessageSplitter
 from client.resources import CUSTOM_RESOURCE_DEFINITIONS
 from client.rest import JSON, PROTOBUF, RestClient
 from client.watch import WatchFrame, error_of, watch
-from runtime import log
+from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.clustersize import max_reconnect_delay
 
@@ -41,6 +41,12 @@ IDLE_SECONDS = 150.0
 LIST_IDLE_SECONDS = 30.0
 PAGE_SIZE = 500  # objects per list request; a page of 3 kB Pods is 1.5 MB and decodes in a few ms
 
+_WATCHES = metrics.Gauge(
+    "antrea_kubernetes_watches",
+    "Watches of the Kubernetes API that the process has open or is opening.",
+    ["path", "field_selector"],
+    registry=metrics.REGISTRY,
+)
 
 # Within a cluster, decompressing a list takes longer than transferring it uncompressed.
 _UNCOMPRESSED = {"Accept-Encoding": "identity"}
@@ -98,6 +104,7 @@ class Reflector:
         self.synced = False  # True forever once the first list has been delivered
         self.missing = False  # the server does not serve the resource (404), so none of its objects exist
         self.unlisted = False  # it was missing, and has not been listed since: the handler may know nothing
+        self.failing = False  # a request has failed, and nothing has been received since
         self.version = ""  # the last resourceVersion seen
         self.lists = 0  # how many lists were begun
         self._selectors = {
@@ -123,7 +130,8 @@ class Reflector:
                 if fresh:
                     await self._list()
                     fresh = False
-                await self._watch()
+                with _WATCHES.labels(self.path, self._selectors.get("fieldSelector", "")).track_inprogress():
+                    await self._watch()
                 self._recovered()
             except ApiError as error:
                 self.missing = error.status == 404
@@ -175,10 +183,10 @@ class Reflector:
     def _complain(self, sentence: str) -> None:
         level = log.V(2) if sentence == self._complaint else logging.WARNING
         logger.log(level, "Failed to list or watch %s: %s", self.path, sentence)
-        self._complaint = sentence
+        self._complaint, self.failing = sentence, True
 
     def _recovered(self) -> None:
-        self._complaint = ""
+        self._complaint, self.failing = "", False
         self._backoff.reset()
         self._reconnect_backoff.reset()
 
@@ -202,7 +210,7 @@ class Reflector:
         await self.handler.list_finished()
         self.version = version
         self.synced = True
-        self.unlisted = False
+        self.unlisted = self.failing = False
         self._in_pages = False
         logger.log(log.V(1), "Listed %s at version %s", self.path, version)
 

@@ -46,7 +46,7 @@ class Agent:
     switch: BaseSwitch
     underlay: Underlay | None  # carries tunnel traffic for the userspace datapath
     interfaces: InterfaceStore  # of local Pods
-    nodes: NodeController  # watches all Nodes
+    nodes: NodeController  # caches all Nodes
     services: ServiceWatches
     policies: PolicyController
     rules: NodePolicies  # dispatches policy rules to OVS or nftables

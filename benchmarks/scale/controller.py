@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory, mkdtemp
 
 from agent.core.policies import heartbeat, report, watch
 from agent.features.statistics.feature import PERIOD
+from apis.controlplane.nodes import FORMAT, PARAMETER
 from benchmarks import common, filling, load
 from benchmarks.cluster import COMPUTED, PATIENCE, InstalledPlane, Process
 from benchmarks.node import percentiles
@@ -161,7 +162,7 @@ class Bench:
         crowd = {
             "replicas": [f"127.0.0.1:{replica.controller_port}" for replica in self._replicas],
             "tokens": {node: self._tokens[node] for node in map(node_name, range(self._agents))},
-            "query": f"&beats=1&beatFactor={factor}" if several else "",
+            "query": f"&{PARAMETER}={FORMAT}" + (f"&beats=1&beatFactor={factor}" if several else ""),
             "opening": heartbeat.OPENING * factor if several else watch.IDLE,
             "silence": heartbeat.SILENCE * factor if several else watch.IDLE,
             "spread": report.longest_delay(self.dataset.nodes),

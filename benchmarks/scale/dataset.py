@@ -100,8 +100,28 @@ class Dataset:
         infos = f"{AGENT_INFOS.group}/{AGENT_INFOS.plural}"
         for number in range(self.nodes):
             document = {"metadata": {"name": node_name(number)}}
-            yield self._stored("minions", "v1", "Node", document)
+            yield self._stored("minions", "v1", "Node", self._node(number))
             yield self._stored(infos, AGENT_INFOS.api_version, "AntreaAgentInfo", document)
+
+    def _node(self, number: int) -> dict[str, Any]:
+        """Return a Node with the usual labels and addresses, which every agent receives."""
+        name, cidr = node_name(number), f"10.{number >> 8}.{number & 255}.0/24"
+        labels = {
+            "beta.kubernetes.io/arch": "amd64",
+            "beta.kubernetes.io/os": "linux",
+            "kubernetes.io/arch": "amd64",
+            "kubernetes.io/hostname": name,
+            "kubernetes.io/os": "linux",
+            "node.kubernetes.io/instance-type": f"standard-{self._random.choice((4, 8, 16))}",
+            "topology.kubernetes.io/region": "region-1",
+            "topology.kubernetes.io/zone": f"region-1{self._random.choice('abc')}",
+        }
+        address = {"type": "InternalIP", "address": f"172.20.{number >> 8}.{number & 255}"}
+        return {
+            "metadata": {"name": name, "labels": labels},
+            "spec": {"podCIDR": cidr, "podCIDRs": [cidr]},
+            "status": {"addresses": [address], "conditions": [{"type": "Ready", "status": "True"}]},
+        }
 
     def _stored(self, prefix: str, api_version: str, kind: str, document: dict[str, Any]) -> Write:
         metadata = {**document["metadata"], "uid": self._shapes.uid(), "resourceVersion": ""}

@@ -1,4 +1,4 @@
-"""Watch Nodes, and reconcile the flows, routes and tunnel endpoints for each peer.
+"""Cache Nodes, and reconcile the flows, routes and tunnel endpoints for each peer.
 
 A single worker installs flows before routes, so that the kernel never sends traffic into a bridge that does
 not know the peer yet.
@@ -32,6 +32,7 @@ from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
 from agent.net.traffic import Path, path_to, tunnels_egress_replies
 from client.errors import ApiError, ConnectionFailed
+from client.informer import Informer
 from client.watch import WatchFrame
 from runtime import log
 from runtime.pace import paced
@@ -82,7 +83,7 @@ class Announcement(Protocol):
 
 
 class NodeController:
-    """Reconciles peer Nodes. Use it as the handler of a ``Reflector`` for Nodes, and call ``run``."""
+    """Reconciles peer Nodes. Use it as the handler of a ``NodeSource`` or ``Reflector``, and call ``run``."""
 
     def __init__(
         self,
@@ -105,14 +106,13 @@ class NodeController:
         self._loop = ReconcileLoop("nodes", self._sync, expected=_EXPECTED, resync=RESYNC)
         self._rules = HostRules(config)
         self._concern = HostSubscription(self._loop.trigger_now, tables=(self._rules.table,), routes=PROTOCOL)
-        self._facts: dict[str, NodeFacts] = {}
+        self._informer = Informer("Node", lambda raw: decode_node(raw, config.name))
+        self._informer.on_object(self._on_node)
+        self._informer.on_change(self._on_batch)
+        self._facts = self._informer.objects
         self._installed: dict[str, RemoteNode] = {}
         self._unsent = False  # whether their flows still need a commit
-        self._listing: set[str] | None = None
-        self._listed = False
-        self._differs = False  # the listeners need a notification
-        self._due = False  # flows, routes or the annotation need reconciling
-        self._listeners: list[Callable[[], None]] = []
+        self._due = True  # flows, routes or the annotation need reconciling
         # Called with the Pod CIDRs that a peer has lost, before its flows are removed from OVS.
         self.on_released: Callable[[Collection[IPNetwork]], None] = lambda _: None
         self.synced = asyncio.Event()  # set once the flows for the first list are declared
@@ -120,71 +120,31 @@ class NodeController:
     # Reflector callbacks.
 
     async def list_started(self) -> None:
-        self._listing = set()
+        await self._informer.list_started()
 
     async def list_page(self, items: Sequence[msgspec.Raw]) -> None:
-        for raw in items:
-            name = self._upsert(raw)
-            if self._listing is not None and name:
-                self._listing.add(name)
+        await self._informer.list_page(items)
 
     async def list_finished(self) -> None:
-        if self._listing is not None:
-            for name in set(self._facts) - self._listing:
-                self._note(self._facts.pop(name), None)
-        self._listing = None
-        if not self._listed:
-            self._differs = self._due = True
-        self._listed = True
-        self._notify()
+        await self._informer.list_finished()
 
     async def events(self, events: Sequence[WatchFrame]) -> None:
-        for event in events:
-            if event.type == "DELETED":
-                self._delete(event.object)
-            else:
-                self._upsert(event.object)
-        self._notify()
+        await self._informer.events(events)
 
-    def _notify(self) -> None:
-        """Wake the worker and listeners if needed. Most events are kubelet heartbeats and change nothing."""
+    def _on_node(self, name: str, old: NodeFacts | None, new: NodeFacts | None) -> None:
+        self._due |= (old and old.routing) != (new and new.routing)
+
+    def _on_batch(self) -> None:
         if self._due:
             self._due = False
             self._loop.trigger_now()
-        if self._differs:
-            self._differs = False
-            for listener in self._listeners:
-                listener()
 
-    def _note(self, before: NodeFacts | None, now: NodeFacts | None) -> None:
-        """Record a Node update. Any difference notifies listeners, but few need reconciling."""
-        self._differs |= before != now
-        self._due |= (before and before.routing) != (now and now.routing)
-
-    def _upsert(self, raw: bytes | msgspec.Raw) -> str | None:
-        """Store a Node and return its name. For an invalid object, log a warning and return None."""
-        try:
-            facts = decode_node(raw)
-        except ValueError as error:
-            logger.warning("%s It is ignored.", error)
-            return None
-        if (before := self._facts.get(facts.name)) != facts:
-            self._facts[facts.name] = facts
-            self._note(before, facts)
-        return facts.name
-
-    def _delete(self, raw: bytes | msgspec.Raw) -> None:
-        try:
-            self._note(self._facts.pop(decode_node(raw).name, None), None)
-        except ValueError as error:
-            logger.warning("%s It is ignored.", error)
-
-    # For other components, which share this watch and cache.
+    # For other components, which share this cache.
 
     @property
     def known(self) -> Mapping[str, NodeFacts] | None:
         """All nodes by name, this one included, as they are now; None before the first list."""
-        return self._facts if self._listed else None
+        return self._facts if self._informer.synced else None
 
     def cluster_size(self) -> int:
         """Return the number of Nodes, or 0 before the first list."""
@@ -192,7 +152,7 @@ class NodeController:
 
     def on_change(self, listener: Callable[[], None]) -> None:
         """Call ``listener`` when a Node is added, changed or deleted. It must be quick and must not raise."""
-        self._listeners.append(listener)
+        self._informer.on_change(listener)
 
     # Reconciliation.
 
@@ -224,6 +184,12 @@ class NodeController:
             peers[name] = peer
         return peers
 
+    def set_tunnel_tracking(self, enabled: bool) -> None:
+        """Set whether the host's connection tracking sees the Node's tunnel packets."""
+        if enabled != self._rules.track_tunnels:
+            self._rules.track_tunnels = enabled
+            self._loop.trigger_now()
+
     def datapath_restarted(self) -> None:
         """Trigger a resync to restore the state that vswitchd loses in a restart."""
         self._loop.trigger_now()
@@ -235,7 +201,7 @@ class NodeController:
         await self._loop.run()
 
     async def _sync(self) -> None:
-        if not self._listed:
+        if not self._informer.synced:
             return
         try:
             await self.reconcile()

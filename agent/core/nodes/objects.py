@@ -11,6 +11,7 @@ import msgspec
 
 from agent.net.model import IPAddress, IPNetwork, RemoteNode
 from apis.antrea import migration
+from apis.kubernetes import nodes
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 
@@ -27,47 +28,6 @@ LEAVING_TAINT = "ToBeDeletedByClusterAutoscaler"
 _POLL = 1.0  # seconds between polls of an incomplete Node
 
 
-class _Address(msgspec.Struct):
-    type: str = ""
-    address: str = ""
-
-
-class _Condition(msgspec.Struct):
-    type: str = ""
-    status: str = ""
-
-
-class _Status(msgspec.Struct):
-    conditions: list[_Condition] | None = None
-    addresses: list[_Address] | None = None
-
-
-class _Taint(msgspec.Struct):
-    key: str = ""
-
-
-class _Spec(msgspec.Struct, rename="camel"):
-    pod_cidr: str | None = msgspec.field(name="podCIDR", default=None)
-    pod_cidrs: list[str] | None = msgspec.field(name="podCIDRs", default=None)
-    taints: list[_Taint] | None = None
-    unschedulable: bool | None = None
-
-
-class _Meta(msgspec.Struct):
-    name: str = ""
-    uid: str = ""
-    deleted: str | None = msgspec.field(name="deletionTimestamp", default=None)
-    labels: msgspec.Raw = msgspec.Raw()
-    annotations: dict[str, str] | None = None
-
-
-class _Node(msgspec.Struct):
-    metadata: _Meta = msgspec.field(default_factory=_Meta)
-    spec: _Spec = msgspec.field(default_factory=_Spec)
-    status: _Status = msgspec.field(default_factory=_Status)
-
-
-_decode = msgspec.json.Decoder(_Node).decode
 _decode_labels = msgspec.json.Decoder(dict[str, str] | None).decode
 
 
@@ -90,6 +50,7 @@ class NodeFacts(msgspec.Struct, frozen=True):
     honors_exclusion: bool = False  # its agent places Service IPs by that label
     shared_routes: bool = False  # it is being migrated, and the previous plugin keeps its routes there
     moved: bool = False  # a migration has started its agent, which accepts other agents' packets
+    summary: bytes = b""  # the partial Node object as JSON; only for the agent's own Node
 
     @property
     def labels(self) -> dict[str, str]:
@@ -126,10 +87,10 @@ def addresses_of(known: Mapping[str, NodeFacts] | None) -> list[object] | None:
     return None if known is None else [node.addresses for node in known.values()]
 
 
-def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
+def decode_node(raw: bytes | msgspec.Raw, own_name: str = "") -> NodeFacts:
     """Decode a Node object. Raises ValueError, naming the invalid field and, if possible, the Node."""
     try:
-        node = _decode(raw)
+        node = nodes.decode(raw)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise ValueError(f"A Node object cannot be read: {error}") from error
     name = node.metadata.name
@@ -176,6 +137,7 @@ def decode_node(raw: bytes | msgspec.Raw) -> NodeFacts:
         honors_exclusion=EXCLUSION_ANNOTATION in annotations,
         shared_routes=migration.SHARED_ROUTES in annotations,
         moved=decoded.get(migration.LABEL) in migration.WITH_TUNNELS,
+        summary=node.summary() if name == own_name else b"",
     )
 
 

@@ -4,12 +4,13 @@ A new stream sends the state as ADDED events up to the first BOOKMARK. They beco
 never sees partial state. Later events, and all events of a resumed stream, are incremental. Later bookmarks
 only give a version to resume from (upstream's controller sends none).
 
-The multiplexed watch carries all kinds in causal order, plus a Marker for each Pod.
+The multiplexed watch carries all kinds in causal order, plus a Marker for each Pod. It can also carry the
+summaries of all Nodes (`apis.controlplane.nodes`), which are kept apart from the other events.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 import msgspec
@@ -19,6 +20,7 @@ from agent.core.policies import wire
 from agent.core.policies.groups import Group, GroupPatch, Object
 from agent.core.policies.objects import Kind, Policy
 from apis import envelope
+from apis.controlplane import nodes
 from apis.meta import v1_pb2 as meta_pb
 
 MAX_FRAME = 64 * 1024 * 1024  # bytes; an address group of 100,000 pods has about 8 MB
@@ -68,6 +70,14 @@ class Snapshot:
     puts: dict[tuple[Kind, str], Put] = field(default_factory=dict)
 
 
+class NodeUpdate(msgspec.Struct, frozen=True):
+    """All Nodes if ``complete``, otherwise the changed ones. None means that the stream carries no Nodes."""
+
+    nodes: Sequence[msgspec.Raw] | None = None
+    deleted: Sequence[msgspec.Raw] = ()
+    complete: bool = False
+
+
 Item = Put | Patched | Deleted | Marker | Snapshot
 
 _KINDS = {kind.singular: kind for kind in Kind}
@@ -89,6 +99,7 @@ class WatchStream:
         self.version = version
         self._snapshot = None if version is not None else Snapshot(self.kinds)
         self._held: list[Item] = []  # markers that came before the bookmark
+        self._node_updates: list[NodeUpdate] = []
         self._decoder = envelope.ProtobufWatchDecoder(MAX_FRAME)
 
     @property
@@ -110,6 +121,13 @@ class WatchStream:
             raise StreamError(f"The controller's stream cannot be decoded: {error}") from error
         return items
 
+    def take_node_updates(self) -> list[NodeUpdate]:
+        """Return the updates since the last call. A new stream's first one comes with its Snapshot."""
+        if not self.synced:
+            return []
+        updates, self._node_updates = self._node_updates, []
+        return updates
+
     def _event(self, frame: envelope.WatchFrame, items: list[Item]) -> None:
         if frame.type == "ERROR":
             raise _error(frame.object)
@@ -119,6 +137,10 @@ class WatchStream:
             (items if self.synced else self._held).append(Marker(meta.namespace, meta.name, meta.uid))
         elif frame.type == "BOOKMARK":
             self._bookmark(wire.metadata(body.raw).resourceVersion, items)
+        elif body.kind in (nodes.KIND, nodes.PATCH_KIND):
+            self._node_updates.append(_node_update(frame.type, body))
+            if self.synced:
+                self.version = wire.metadata(body.raw).resourceVersion
         elif self._snapshot is None:
             items.append(self._increment(frame.type, body))
             # Our controller writes its version into every object: a resumed stream repeats nothing.
@@ -133,6 +155,7 @@ class WatchStream:
             items.append(self._snapshot)
             items.extend(self._held)
             self._snapshot, self._held = None, []
+            self._node_updates = self._node_updates or [NodeUpdate()]
         if version:
             self.version = version
 
@@ -165,6 +188,13 @@ def decode(kind: Kind, raw: bytes, known: Mapping[str, Policy] | None = None) ->
     if not value.name:
         raise wire.WireError(f"An object of kind {kind.singular} has no name.")
     return value
+
+
+def _node_update(event: str, body: envelope.Enveloped) -> NodeUpdate:
+    if event == "DELETED":
+        return NodeUpdate()
+    changed, deleted = nodes.decode(body.raw)
+    return NodeUpdate(changed, deleted, complete=body.kind == nodes.KIND)
 
 
 def _error(body: bytes) -> StreamError:

@@ -19,7 +19,8 @@ from typing import Protocol
 from agent.core.policies.cache import UnknownGroup
 from agent.core.policies.heartbeat import HeartbeatMonitor
 from agent.core.policies.objects import OF_POLICIES, Kind, Policy
-from agent.core.policies.stream import Item, Snapshot, StreamError, WatchStream
+from agent.core.policies.stream import Item, NodeUpdate, Snapshot, StreamError, WatchStream
+from apis.controlplane import nodes
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
@@ -51,6 +52,16 @@ class Source(Protocol):
         accept: str = ACCEPT,
         idle_timeout: float | None = None,
     ) -> AbstractAsyncContextManager[AsyncIterable[bytes]]: ...
+
+
+class NodeReceiver(Protocol):
+    """Receives the Nodes on the stream. Implemented by ``NodeSource``."""
+
+    def receive(self, update: NodeUpdate) -> None: ...
+
+    def resumed(self) -> None: ...
+
+    def disconnected(self) -> None: ...
 
 
 Connect = Callable[[], Awaitable[Source]]  # called for each connection: the controller may move
@@ -92,6 +103,7 @@ class Watcher:
         self._trouble = ""
         self.multiplexed: bool | None = None  # None: no controller has answered yet
         self.snapshots = 0
+        self.nodes: NodeReceiver | None = None  # set it before `run` to request Nodes
 
     @property
     def connected(self) -> bool:
@@ -115,6 +127,9 @@ class Watcher:
                 if not isinstance(error, ConnectionFailed) and not _is_temporary(error):
                     self._version = None
                 self._report(str(error))
+            finally:
+                if self.nodes is not None:
+                    self.nodes.disconnected()
             if loop_time() - started > STABLE:
                 backoff.reset()
             await backoff.wait()
@@ -129,6 +144,8 @@ class Watcher:
             if self.multiplexed is not False:
                 logger.info("The controller has no %s: using its separate watches", MULTIPLEXED)
             self.multiplexed = False
+            if self.nodes is not None:
+                self.nodes.receive(NodeUpdate())
             await self._separate()
 
     async def _multiplexed(self, source: Source) -> None:
@@ -136,6 +153,8 @@ class Watcher:
         query = {"nodeName": self._node}
         if stream.version is not None:
             query["resourceVersion"] = stream.version
+        if self.nodes is not None:
+            query[nodes.PARAMETER] = nodes.FORMAT
         if self._several():
             query["beats"] = "1"
             if (factor := period_factor(self._cluster_size())) > 1:
@@ -187,6 +206,8 @@ class Watcher:
         async with opened as chunks:
             if multiplexed:
                 self.multiplexed = True
+            if self.nodes is not None and stream.synced:
+                self.nodes.resumed()
             try:
                 self._mark_open(stream.kinds, True)
                 pace = Pace()
@@ -210,6 +231,9 @@ class Watcher:
                 piece = chunk[at : at + PIECE]
                 items += stream.feed(piece)
             at += len(piece)
+            for update in stream.take_node_updates():
+                if self.nodes is not None:
+                    self.nodes.receive(update)
             if len(items) >= BATCH or (items and at == len(chunk)):
                 await self._apply(items)
                 self.snapshots += sum(isinstance(item, Snapshot) for item in items)

@@ -28,7 +28,7 @@ from agent.features.bgp.sessions import SessionMonitor
 from agent.net.wellknown import BIRD_CONFIG
 from client.informer import Informer
 from client.reflector import Reflector
-from client.resources import BGP_POLICIES, NODES, SECRETS
+from client.resources import BGP_POLICIES, SECRETS
 from runtime.backoff import Backoff
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -59,9 +59,8 @@ class BGPController:
             cooldown=0.02,
         )
         self._policies: Informer[Policy] = Informer("BGPPolicy", read_policy)
-        self._node: Informer[Node] = Informer("Node", read_node)
         self._secret: Informer[Passwords] = Informer("Secret", read_passwords)
-        for source in (self._policies, self._node, self._secret, agent.nodes):
+        for source in (self._policies, self._secret, agent.nodes):
             source.on_change(self._invalidate)
         self._role_finder: RoleFinder | None = None
         self._roles: Roles = {}
@@ -76,11 +75,10 @@ class BGPController:
             self._egress_ips.on_change(self._invalidate)
 
     def start(self, supervisor: Supervisor) -> None:
-        kube, node = self._agent.kube, self._agent.node.name
+        kube = self._agent.kube
         secrets = SECRETS.path(namespace=self._agent.settings.namespace)
         watches = {
             "bgp-policies": Reflector(kube, BGP_POLICIES.path(), self._policies),
-            "bgp-node": Reflector(kube, NODES.path(), self._node, field_selector=f"metadata.name={node}"),
             "bgp-passwords": Reflector(kube, secrets, self._secret, field_selector=f"metadata.name={SECRET}"),
         }
         for name, reflector in watches.items():
@@ -102,12 +100,13 @@ class BGPController:
         self._role_finder = None
 
     async def _reconcile(self) -> float | None:
-        inputs = self._policies, self._node, self._secret, self._services
+        inputs = self._policies, self._secret, self._services
         if not all(each.synced for each in inputs) or self._agent.nodes.known is None:
             return None
         stale, self._stale = self._stale, False
         local = self._agent.node
-        node = self._node.objects.get(local.name)
+        own = self._agent.nodes.known.get(local.name)
+        node = read_node(own.summary) if own else None
         if node is None or (policy := effective_policy(self._policies.objects.values(), node)) is None:
             await self._stop_bird()
             return None

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Meta, Struct, field
 
 from agent.core.nodes.objects import LEAVING_TAINT
+from apis.kubernetes.nodes import Taint
 from apis.labels import LabelSelector, from_label_selector
 from client.events import Subject
 
@@ -55,12 +56,6 @@ class Advertisements(Struct, frozen=True):
     service: ServiceAdvertisement = field(default_factory=ServiceAdvertisement)
     pod: dict[str, object] | None = None
     egress: dict[str, object] | None = None
-
-
-class Taint(Struct, frozen=True):
-    key: str = ""
-    value: str = ""
-    effect: str = ""
 
 
 class Toleration(Taint, frozen=True):

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.nodes.source import NodeSource
 from agent.datapath.pipeline.client import Moment
 from agent.datapath.underlay import remove_underlay
 from agent.features.peers import restored
 from agent.features.peers.released import ReleasedPodCIDRs
 from agent.host import hostrules
-from client.reflector import Reflector
-from client.resources import NODES
 from runtime import log
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
@@ -26,6 +25,8 @@ class Peers(Feature):
 
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
+        self._source = NodeSource(agent.kube, agent.nodes, agent.nodes.cluster_size)
+        agent.policies.watcher.nodes = self._source
         if (underlay := agent.underlay) is not None:
             restoration = agent.switch.programmer.restoration
             restoration.on(Moment.BEFORE_FLOWS, "the tunnels' way out", underlay.restore)
@@ -48,7 +49,7 @@ class Peers(Feature):
             released = ReleasedPodCIDRs(self.agent.switch.programmer)
             self.agent.nodes.on_released = released.hold
             supervisor.start("released-pod-cidrs", released.expiry.run)
-        supervisor.start("peers-watch", Reflector(self.agent.kube, NODES.path(), self.agent.nodes).run)
+        supervisor.start("peers-watch", self._source.run)
         supervisor.start("peers", self.agent.nodes.run)
         programmer, synced = self.agent.switch.programmer, self.agent.nodes.synced
         supervisor.start("restored-connections", lambda: restored.resume(programmer, synced), OnCrash.REPORT)

@@ -42,7 +42,7 @@ class _Informer(KeyedInformer[Key, Value]):
 class Table(Generic[Value]):
     """An informer of one resource that rejects reads until it is synced.
 
-    Objects are decoded into the partial struct ``shape``, whose ``metadata`` has IdentityMeta's fields.
+    Objects are decoded into the partial struct ``shape``.
     ``reduce`` returns the value to keep, or None to skip the object. Override ``changed`` to maintain an
     index.
     """
@@ -69,6 +69,11 @@ class Table(Generic[Value]):
     def missing(self) -> bool:
         """Whether the resource is not served, which can also happen while the API server starts."""
         return self._reflector is not None and self._reflector.missing
+
+    @property
+    def failing(self) -> bool:
+        """Whether the watch has failed and not recovered, so that the cache may be outdated."""
+        return self._reflector is not None and self._reflector.failing
 
     @property
     def objects(self) -> Mapping[Key, Value]:

@@ -1,10 +1,10 @@
-"""Serve computed policies to agents, and Pod and group queries to users."""
+"""Serve computed policies and Nodes to agents, and Pod and group queries to users."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from apis.controlplane import reports
+from apis.controlplane import nodes, reports
 from apis.controlplane.records import PolicyRecord
 from apiserver.admission import ALLOWED, Handler
 from apiserver.agentwatch import AgentWatch
@@ -14,11 +14,13 @@ from controller.core.admission import limits
 from controller.core.api import policies, resources
 from controller.core.context import Controller
 from controller.core.feature import Feature
+from controller.core.informers.watches import Watches
 from controller.core.providers import PolicyProvider
 from controller.core.status.realization import REALIZED, Realization
 from controller.features.networkpolicy import admission, groups, queries, staging
 from controller.features.networkpolicy.events import FailureEvents
 from controller.features.networkpolicy.metrics import UnrealizedPolicies
+from controller.features.networkpolicy.nodes import NodePublisher
 from controller.features.networkpolicy.subjects import SubjectPublisher
 from runtime.tasks import Supervisor
 
@@ -37,7 +39,16 @@ class NetworkPolicy(Feature, PolicyProvider):
         self.realization.failed = self._failed
         controller.published.append(self._unrealized.published)
         controller.published.append(self._events.published)
-        self._agents = AgentWatch(controller.stores, policies.AGENT_STORES, controller.markers.known)
+        self._nodes = NodePublisher(controller.stores)
+        self._agents = AgentWatch(
+            controller.stores,
+            policies.AGENT_STORES,
+            controller.markers.known,
+            optional={(nodes.PARAMETER, nodes.FORMAT): resources.NODE_SUMMARIES},
+        )
+
+    def add_watches(self, watches: Watches) -> None:
+        watches.add(self._nodes.table)
 
     def _failed(self, policy: str) -> None:
         self._events.failed(policy)
@@ -77,4 +88,5 @@ class NetworkPolicy(Feature, PolicyProvider):
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("beats", self._agents.beat)
+        supervisor.start("node-summaries", self._nodes.run)
         supervisor.start("unrealized-policies", self._unrealized.run)

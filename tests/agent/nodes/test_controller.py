@@ -29,6 +29,7 @@ def controller() -> NodeController:
 
 async def test_a_kubelets_sign_of_life_wakes_nobody() -> None:
     nodes = controller()
+    await nodes.list_finished()
     await nodes.events([event("other", "10.77.2.0/24")])
     nodes._loop._due.clear()
     await nodes.events([event("other", "10.77.2.0/24", "later")])
@@ -39,9 +40,11 @@ async def test_a_kubelets_sign_of_life_wakes_nobody() -> None:
 
 async def test_a_label_is_told_to_the_listeners_and_costs_no_look_at_switch_and_kernel() -> None:
     nodes, told = controller(), asyncio.Event()
+    await nodes.list_finished()
     await nodes.events([event("other", "10.77.2.0/24")])
     nodes._loop._due.clear()
     nodes.on_change(told.set)
+    told.clear()
     await nodes.events([event("other", "10.77.2.0/24", rack="7")])
     assert (told.is_set(), bool(nodes._loop._due)) == (True, False)
 
