@@ -123,7 +123,7 @@ class KeyedInformer(Generic[K, T]):
             self._report_malformed(identity, str(error))
             self.malformed[key] = str(error)
         else:
-            if value is not None:
+            if value is not None and identity.uid:
                 self._uids[key] = uid
             self.put(key, value)
         return key
