@@ -15,16 +15,21 @@ from benchmarks import common
 
 ROWS = ("antrea-controller", "antrea-agent", "antctl")
 COLUMNS = ("command", "CPU s", "peak RSS MB")
+# A child's peak RSS starts at its parent's, so the parent must be smaller than any command.
+_LAUNCHER = """
+import os, sys
+_, status, usage = os.wait4(os.posix_spawn(sys.argv[1], sys.argv[1:], os.environ), 0)
+print(status, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024)
+"""
 
 
 def _once(name: str) -> tuple[float, float]:
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
-    command = [str(Path(sys.executable).with_name(name)), "--help"]
-    with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as process:
-        _, status, usage = os.wait4(process.pid, 0)
+    command = [sys.executable, "-S", "-c", _LAUNCHER, str(Path(sys.executable).with_name(name)), "--help"]
+    status, seconds, megabytes = map(float, subprocess.check_output(command, env=environment).split()[-3:])
     if status:
         sys.exit(f"{name} --help has failed")
-    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
+    return seconds, megabytes
 
 
 def measure(name: str, repeat: int) -> common.Row:
