@@ -158,7 +158,7 @@ async def _controller(supervisor: Supervisor, settings: Settings, kube: RestClie
             override=value.controller_address,
             memory=KnownController(settings.run_dir / "controller.json", settings.namespace),
         )
-    connection = ControllerConnection(locator)
+    connection = ControllerConnection(locator, lambda: kube.cluster_size())  # which is set later
     supervisor.on_close("the connections to antrea-controller", connection.close)
     return connection
 

@@ -32,7 +32,7 @@ from client.rest import JSON, PROTOBUF, RestClient
 from client.watch import WatchFrame, error_of, watch
 from runtime import log, metrics
 from runtime.backoff import Backoff
-from runtime.clustersize import max_reconnect_delay
+from runtime.clustersize import max_reconnect_delay, period_factor
 
 logger = log.get("client.reflector")
 
@@ -119,6 +119,7 @@ class Reflector:
         self._handed_over = False  # the handler may have objects
         self._backoff = backoff or Backoff(initial=0.1, maximum=10, reset_after=20)
         self._reconnect_backoff = copy.copy(self._backoff)  # while the server is unreachable
+        self._missing_backoff = copy.copy(self._backoff)  # while an optional resource is not installed
         self._in_pages = False  # the last attempt at a whole list has failed
         self._complaint = ""  # the last failure logged: the same one is not repeated
 
@@ -145,8 +146,8 @@ class Reflector:
                         continue
                 if self.missing and self._optional:
                     await self._wait_for_it()
-                else:
-                    self._complain(str(error))
+                    continue
+                self._complain(str(error))
             except Silent:
                 logger.log(log.V(1), "The watch of %s received no data, reconnecting", self.path)
             except ConnectionFailed as error:
@@ -167,6 +168,8 @@ class Reflector:
         if self._complaint != "missing":
             self._complaint = "missing"
             logger.info("The server does not have %s; waiting for it to be installed", self.path)
+        self._missing_backoff.maximum = self._backoff.maximum * period_factor(self.client.cluster_size())
+        await self._missing_backoff.wait()
 
     async def _undefined(self) -> bool:
         """Whether the server says that the resource's definition does not exist."""
@@ -189,6 +192,7 @@ class Reflector:
         self._complaint, self.failing = "", False
         self._backoff.reset()
         self._reconnect_backoff.reset()
+        self._missing_backoff.reset()
 
     async def _list(self) -> None:
         self.lists += 1

@@ -14,6 +14,7 @@ import msgspec
 
 from client.endpoint import Endpoint
 from client.errors import ApiError, ConnectionFailed, Silent
+from runtime.loopclock import loop_time
 
 JSON = "application/json"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
@@ -62,6 +63,7 @@ class RestClient:
         self.user_agent = user_agent
         # The number of Nodes with such a client. The more there are, the more slowly reflectors reconnect.
         self.cluster_size: Callable[[], int] = lambda: 0
+        self.failed_at = float("-inf")  # the loop time of the last connection failure
         self._session: aiohttp.ClientSession | None = None
 
     async def __aenter__(self) -> RestClient:
@@ -201,6 +203,7 @@ class RestClient:
             yield response
 
     def _failure(self, path: str, error: BaseException) -> ConnectionFailed:
+        self.failed_at = loop_time()
         reason = str(error) or type(error).__name__
         if isinstance(error, TimeoutError):
             reason = "no answer in time"

@@ -10,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
+from collections.abc import Callable
 from typing import Protocol
 
 from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
 from client.rest import RestClient
 from runtime import version
+from runtime.clustersize import period_factor
 from runtime.loopclock import loop_time
 
 ASK_AGAIN_SECONDS = 30.0
@@ -56,7 +58,8 @@ class FixedController:
 class ControllerConnection:
     """Creates and owns the clients for the controller."""
 
-    def __init__(self, locator: Locator) -> None:
+    def __init__(self, locator: Locator, cluster_size: Callable[[], int] = lambda: 0) -> None:
+        self._cluster_size = cluster_size
         self._locator = locator
         self._client: RestClient | None = None
         self.urls: deque[str] = deque(maxlen=8)  # of recently used controllers
@@ -89,11 +92,12 @@ class ControllerConnection:
         """Return the client in use, even if the controller has moved. Raises ConnectionFailed.
 
         The locator is still polled: a watch lasts for hours, and the client needs a rotated CA before it
-        opens another connection for a report.
+        opens another connection for a report. A large cluster polls less often while requests succeed.
         """
         if self._client is None:
             raise ConnectionFailed("No connection to antrea-controller has been made yet.")
-        if loop_time() - self._asked > ASK_AGAIN_SECONDS:
+        factor = 1 if self._client.failed_at >= self._asked else period_factor(self._cluster_size())
+        if loop_time() - self._asked > ASK_AGAIN_SECONDS * factor:
             self._asked = loop_time()
             with contextlib.suppress(ConnectionFailed):
                 await self._locator.locate()

@@ -26,6 +26,7 @@ from tests.cluster import images, prepare
 from tests.cluster.cluster import Cluster, running
 from tests.combinations.catalog import Configuration, agent_settings
 from tests.support import periods
+from tests.support.release import CHECKOUT
 
 CONFIGURATIONS = {
     "default": {},
@@ -144,6 +145,8 @@ def main() -> None:
     for title in titles:
         # Long failure detection periods keep a busy machine from causing failovers.
         with running(settings=[*periods.ASSIGNMENTS, *assignments(CONFIGURATIONS[title])]) as cluster:
+            if "multicluster" in CONFIGURATIONS[title]:
+                cluster.kubectl("apply", "--kustomize", CHECKOUT / "openapi/multicluster/member")
             rows += measure(cluster, title, arguments.seconds, arguments.pods)
     common.finish("Requests of one agent to kube-apiserver", COLUMNS, rows, arguments)
 

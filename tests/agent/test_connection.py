@@ -13,6 +13,7 @@ from agent.core.policies.watch import Watcher
 from client.controller import Rotation
 from client.endpoint import Endpoint
 from client.errors import ConnectionFailed
+from lab.ports import reserve
 from tests.support.waiting import eventually
 
 
@@ -70,6 +71,24 @@ async def test_client_in_use_polls_locator_every_30_seconds() -> None:
             await asyncio.sleep(delay)
             assert await connection.current() is client
     assert locator.answers == []
+    await connection.close()
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_large_cluster_polls_locator_less_often_unless_a_request_fails() -> None:
+    locator = Locator(*[Endpoint(f"http://127.0.0.1:{reserve()}")] * 3)
+    connection = ControllerConnection(locator, lambda: 5000)
+    client = await connection.connect()
+
+    async def polls_after(delay: float) -> bool:
+        before = len(locator.answers)
+        await asyncio.sleep(delay)
+        await connection.current()
+        return len(locator.answers) < before
+
+    with pytest.raises(ConnectionFailed):
+        await client.get("/")
+    assert [await polls_after(delay) for delay in (31, 299, 2)] == [True, False, True]
     await connection.close()
 
 

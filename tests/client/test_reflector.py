@@ -13,7 +13,7 @@ import pytest
 
 from apis.kubernetes.codec import Malformed
 from apis.kubernetes.protobuf import PODS
-from client.errors import ConnectionFailed
+from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.rest import RestClient
 from client.watch import WatchFrame
@@ -303,5 +303,25 @@ async def test_reconnect_delay_doubles_up_to_a_limit_that_depends_on_cluster_siz
         client.cluster_size = lambda: nodes
         with pytest.raises(EOFError):
             await Reflector(client, "/api/v1/things", State()).run()
+    delays = [later - earlier for earlier, later in itertools.pairwise(attempts)]
+    assert delays == pytest.approx([min(limit, 0.1 * 2**n) for n in range(20)])
+
+
+@pytest.mark.parametrize(("nodes", "limit"), [(3, 10), (5000, 100)])
+async def test_large_cluster_polls_a_missing_resource_less_often(
+    nodes: int, limit: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    attempts: list[float] = []
+
+    def not_found(*_: object, **__: object) -> None:
+        attempts.append(loop_time())
+        raise ApiError.from_body(404, "Not Found", b"", "") if len(attempts) <= 20 else EOFError
+
+    monkeypatch.setattr("random.random", lambda: 0)
+    async with serving(ScriptedApi()) as client:
+        monkeypatch.setattr(client, "stream", not_found)
+        client.cluster_size = lambda: nodes
+        with pytest.raises(EOFError):
+            await Reflector(client, "/api/v1/things", State(), optional=True).run()
     delays = [later - earlier for earlier, later in itertools.pairwise(attempts)]
     assert delays == pytest.approx([min(limit, 0.1 * 2**n) for n in range(20)])

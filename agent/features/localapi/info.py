@@ -20,6 +20,7 @@ from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
 from runtime import version
+from runtime.clustersize import period_factor
 
 PERIOD = 60.0  # seconds between heartbeats
 SOON = 2.0  # seconds between checks for changes
@@ -98,9 +99,15 @@ class AgentInfo:
         by_type |= {each["type"]: each for each in (condition() for condition in s.conditions) if each}
         return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
 
-    def fingerprint(self) -> str:
-        """Return a string for change detection, which ignores heartbeat times and flow counts."""
+    def fingerprint(self, nodes: int = 1) -> str:
+        """Return a string for change detection, which ignores heartbeat times and flow counts.
+
+        With many ``nodes`` it also ignores Pod and policy counts, or one policy would make every agent write.
+        """
         document = self.document(flows=False)
+        if period_factor(nodes) > 1:
+            document.pop("localPodNum", None)
+            del document["networkPolicyControllerInfo"]
         document["agentConditions"] = [{**c, "lastHeartbeatTime": ""} for c in document["agentConditions"]]
         return repr(document)
 
@@ -146,7 +153,7 @@ class InfoWriter:
         return {key: msgspec.json.encode(value).decode() for key, value in values.items()}
 
     def _fingerprint(self) -> str:
-        return self._info.fingerprint() + repr(self._annotations())
+        return self._info.fingerprint(self._client.cluster_size()) + repr(self._annotations())
 
     async def _write(self) -> None:
         document = {

@@ -61,6 +61,8 @@ class World:
     port: int
     reviews: list[dict[str, Any]]
     policies: PolicyController
+    info: AgentInfo
+    interfaces: InterfaceStore
 
     async def get(self, path: str, token: str | None = None) -> Answer:
         token = self.token_file.read_text() if token is None else token
@@ -176,7 +178,7 @@ async def world(tmp_path: Path, token_file: Path) -> AsyncIterator[World]:
     server.offer(LocalPaths(info, interfaces, uuids.__getitem__, policies, gates).answers)
     register_diagnostics(server.api, with_metrics=True)
     _, port = await server.listen("127.0.0.1", 0)
-    yield World(server, token_file, port, reviews, policies)
+    yield World(server, token_file, port, reviews, policies, info, interfaces)
     await server.close()
     await kube.close()
     await runner.cleanup()
@@ -328,3 +330,13 @@ async def test_metrics_are_served(world: World) -> None:
     answer = await world.get("/metrics")
     assert answer.status == 200
     assert "antrea_event_loop_lag_seconds" in answer.text
+
+
+@pytest.mark.parametrize(("nodes", "is_change"), [(999, True), (1000, False)])
+async def test_new_counts_wait_for_the_heartbeat_in_a_large_cluster(
+    world: World, nodes: int, is_change: bool
+) -> None:
+    before = world.info.fingerprint(nodes)
+    world.policies.cache.policies.popitem()
+    world.interfaces.remove(next(iter(world.interfaces)).name)
+    assert (world.info.fingerprint(nodes) != before) == is_change
