@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 
-from client.resources import EGRESSES
+from prometheus_client.parser import text_string_to_metric_families
+
+from client.resources import EGRESSES, NAMESPACES, PODS, SERVICES
 from lab.handle import Lab
 from tests.combinations import checks
 from tests.combinations.catalog import Configuration, Refusal
 from tests.combinations.scene import Scene, open_scene
 from tests.combinations.traffic import wait
+from tests.support.lab import agent_get
 
 
 async def check_configuration(configuration: Configuration, lab: Lab) -> None:
@@ -21,6 +24,22 @@ async def check_configuration(configuration: Configuration, lab: Lab) -> None:
         for number in (1, 2):
             results = await asyncio.gather(*(_failures(scene, name) for name in configuration.features))
             assert not any(results), f"round {number} of {configuration}:\n{''.join(results)}"
+        await _expect_no_duplicate_watches(lab)
+
+
+async def _expect_no_duplicate_watches(lab: Lab) -> None:
+    watches = {
+        (sample.labels["path"], sample.labels["field_selector"]): sample.value
+        for family in text_string_to_metric_families(
+            await asyncio.to_thread(agent_get, lab, "node-1", "/metrics")
+        )
+        for sample in family.samples
+        if sample.name == "antrea_kubernetes_watches"
+    }
+    assert {(PODS.path(), "spec.nodeName=node-1"), (NAMESPACES.path(), ""), (SERVICES.path(), "")} <= set(
+        watches
+    )
+    assert max(watches.values()) == 1, f"the agent watches a resource twice: {watches}"
 
 
 async def _failures(scene: Scene, feature: str) -> str:
