@@ -16,6 +16,7 @@ import sys
 import pytest
 
 from benchmarks import compare
+from benchmarks.datapath import traffic
 from tests.antctl.ui import browser
 from tests.kernel import guest
 from tests.support import release
@@ -32,6 +33,7 @@ def skip_for(reason):
 
 LAB, KUBERNETES, FAILOVER = pytest.mark.lab, pytest.mark.kubernetes, pytest.mark.failover
 GUEST, BROWSER = skip_for(guest.why_not()), skip_for(browser.why_not())
+TRAFFIC = skip_for(traffic.why_not())
 HISTORY = skip_for(release.why_not(release.V0_1_0) or compare.why_not())
 
 
@@ -55,6 +57,12 @@ BENCHMARKS = [
     case("cluster --scale=0 --nodes=40 --samples=2", 7, KUBERNETES),
     case(f"compare {release.V0_1_0} --rounds=1 {only('imports: antctl')}", 2, HISTORY),
     case(f"computation {only('50 tiers', 'one pod changes', 'steps, 100', 'connect')}", 18),
+    case(
+        f"datapath --repeat=1 {only('userspace, loaded, Service', 'userspace, churn, Egress')}",
+        2,
+        LAB,
+        TRAFFIC,
+    ),
     case(f"failover --repeat=1 {only('node lost', 'two zones', 'planned move')}", 3, LAB, FAILOVER),
     case(f"flowexport {only(' 10,000', 'memory', 'IPFIX', 'sink: log', 'query')}", 13, LAB),
     case(f"flows {only('ordered', 'restart', 'memory', 'CNI', 'killed')}", 10, LAB),

@@ -24,7 +24,7 @@ from tests.kernel import kernel
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 INSIDE = "ANTREA_KERNEL_GUEST"  # in the environment of what runs in the guest
-INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "OPTIONAL_TIERS", "XDG_CACHE_HOME")
+INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "OPTIONAL_TIERS", "XDG_CACHE_HOME", "ANTREA_BENCHMARK_SMOKE")
 MEMORY = "2G"
 TIME_LIMIT = 3600.0  # seconds for all of a guest's life
 GRACE = 5.0
