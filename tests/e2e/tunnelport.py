@@ -19,6 +19,7 @@ from tests.support.ports import fresh_port
 from tests.support.waiting import wait_until
 
 GENEVE = 6081
+TRANSLATED = {"node-1": 6001, "node-2": 6002}  # the port that each host translates to GENEVE, like kube-proxy
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 
 
@@ -38,6 +39,10 @@ def assert_tunnel_port_is_reserved(lab: Lab, egress_ips: Sequence[str]) -> None:
         node = node_addresses(2, "dual" if 6 in versions else "ipv4")
         endpoints = [*node.underlay, *(str(ip_network(cidr)[1]) for cidr in node.pod_cidrs)]
         receiver = next(pod for pod in senders if pod.node == "node-2")
+        for name, port in TRANSLATED.items():
+            chain = f"type nat hook prerouting priority dstnat; udp dport {port} dnat to :{GENEVE};"
+            lab.run_on_node(name, ["nft", f"table inet test {{ chain test {{ {chain} }}; }}"])
+            egress.callback(lab.run_on_node, name, ["nft", "delete table inet test"])
         delivered = _delivered_tunnel_packets(lab, senders, receiver, endpoints)
         assert not delivered, delivered
 
@@ -68,11 +73,11 @@ def _delivered_tunnel_packets(
     port, arrived = fresh_port(), set[str]()
     source = ip_network(node_addresses(1, "ipv4").pod_cidrs[0])[-2].packed
 
-    def send(sock: socket.socket, endpoint: str, text: str) -> None:
+    def send(sock: socket.socket, endpoint: str, text: str, outer_port: int = GENEVE) -> None:
         datagram = struct.pack("!4H", fresh_port(), port, 8 + len(text), 0) + text.encode()
         mac, destination = bytes.fromhex("aabbccddeeff"), socket.inet_aton(receiver.ip(4))
         inner = frame(mac, mac, source, destination, socket.IPPROTO_UDP, datagram, 64)
-        sock.sendto(bytes.fromhex("0000655800000000") + inner, (endpoint, GENEVE))
+        sock.sendto(bytes.fromhex("0000655800000000") + inner, (endpoint, outer_port))
 
     def control_arrives() -> bool:
         """The nodes' network is trusted, so the same packet from there shows that it is well formed."""
@@ -87,6 +92,7 @@ def _delivered_tunnel_packets(
         for pod in senders:
             for endpoint in endpoints:
                 with _socket(pod, ip_address(endpoint).version) as sock:
-                    send(sock, endpoint, f"{pod.name} to {endpoint}")
+                    for outer_port in (GENEVE, *TRANSLATED.values()):
+                        send(sock, endpoint, f"{pod.name} to {endpoint} port {outer_port}", outer_port)
         wait_until(control_arrives, timeout=120)
     return arrived - {"control"}
