@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from benchmarks.datapath.network import EGRESS_IP, Host, Network
+from benchmarks.datapath.network import EGRESS_IP, ENDPOINT_PORTS, HTTP_PORT, Host, Network
 from lab.addressing import node_addresses
 from lab.journal import Journal
 from lab.nodes import netns, topology
@@ -79,11 +79,13 @@ def _host(name: str, ip: str) -> Host:
 
 
 def _rules(cluster: Network) -> str:
+    endpoints = f"{cluster.remote.ip}:{ENDPOINT_PORTS[0]}-{ENDPOINT_PORTS[-1]}"
     return f"""table ip baseline {{
         chain tunnel_in {{ type filter hook prerouting priority raw; udp dport 4789 notrack; }}
         chain tunnel_out {{ type filter hook output priority raw; udp dport 4789 notrack; }}
         chain services {{
             type nat hook prerouting priority dstnat
+            ip daddr {cluster.service_ip} tcp dport {HTTP_PORT} dnat to {endpoints} random
             ip daddr {cluster.service_ip} dnat to {cluster.remote.ip}
         }}
         chain leaving {{

@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from benchmarks import common
-from benchmarks.datapath.network import EGRESS_IP, HTTP_PORT, IPERF_PORT, Host, Network
+from benchmarks.datapath.network import EGRESS_IP, ENDPOINT_PORTS, HTTP_PORT, IPERF_PORT, Host, Network
 from client.rest import RestClient
 from lab import apply, pods
 from lab.addressing import OUTSIDE, node_addresses
@@ -32,6 +32,18 @@ def _object(version: str, kind: str, name: str, **spec: Any) -> Document:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **scope}, "spec": spec}
 
 
+def _endpoint_slice(service: str, ip: str, **port: object) -> Document:
+    labels = {"kubernetes.io/service-name": service}
+    return {
+        "apiVersion": _DISCOVERY,
+        "kind": "EndpointSlice",
+        "metadata": {"name": f"{service}-{port['port']}", "namespace": NAME, "labels": labels},
+        "addressType": "IPv4",
+        "ports": [port],
+        "endpoints": [{"addresses": [ip]}],
+    }
+
+
 def path_objects() -> list[Document]:
     pool = [{"start": EGRESS_IP, "end": EGRESS_IP}]
     node = {"matchLabels": {"kubernetes.io/hostname": NODES[1]}}
@@ -48,7 +60,7 @@ def path_objects() -> list[Document]:
 async def create_paths(lab: Lab, client: RestClient) -> Network:
     await apply.apply_all(client, path_objects())
     ready = await lab.wait_pods_ready(client, [f"{NAME}/{name}" for name in _PODS], common.TIMEOUT)
-    return Network(
+    network = Network(
         nodes=tuple(
             Host(str(lab.node_netns(name)), node_addresses(index, "ipv4").underlay[0])
             for index, name in enumerate(NODES, 1)
@@ -57,6 +69,9 @@ async def create_paths(lab: Lab, client: RestClient) -> Network:
         service_ip=SERVICE_IP,
         **{pod.name: Host(str(pod.netns), str(pod.ip(4))) for pod in ready},
     )
+    slices = [_endpoint_slice(NAME, network.remote.ip, name="http", port=port) for port in ENDPOINT_PORTS[1:]]
+    await apply.apply_all(client, slices)
+    return network
 
 
 def _policies(count: int) -> Iterator[tuple[str, Document]]:
@@ -67,7 +82,9 @@ def _policies(count: int) -> Iterator[tuple[str, Document]]:
         return {"ingress": [{"from": peers, **rule}], "egress": [{"to": peers, **rule}]}
 
     measured = {"podSelector": {"matchExpressions": [{"key": NAME, "operator": "Exists"}]}}
-    allowed = rules([{"podSelector": {}}, {"ipBlock": {"cidr": f"{OUTSIDE[4]}/32"}}], [HTTP_PORT, IPERF_PORT])
+    allowed = rules(
+        [{"podSelector": {}}, {"ipBlock": {"cidr": f"{OUTSIDE[4]}/32"}}], [*ENDPOINT_PORTS, IPERF_PORT]
+    )
     yield "networkpolicies", _object(_NETWORKING, "NetworkPolicy", NAME, podSelector={}, **allowed)
     for number in range(1, count):
         peers = [{"ipBlock": {"cidr": f"{ip_address('10.64.0.0') + 256 * number}/{24 + number % 9}"}}]
@@ -82,17 +99,9 @@ def _policies(count: int) -> Iterator[tuple[str, Document]]:
 def _services(count: int) -> Iterator[tuple[str, Document]]:
     """Yield Services with an endpoint each, which get no traffic."""
     for number in range(count):
-        name, ports = f"other-{number}", [{"port": 1 + 65535 * number // count}]
-        endpoints = {
-            "apiVersion": _DISCOVERY,
-            "kind": "EndpointSlice",
-            "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
-            "addressType": "IPv4",
-            "ports": ports,
-            "endpoints": [{"addresses": [str(ip_address("10.128.0.1") + number)]}],
-        }
-        yield "endpointslices", endpoints
-        yield "services", _object("v1", "Service", name, ports=ports)
+        name, port = f"other-{number}", 1 + 65535 * number // count
+        yield "endpointslices", _endpoint_slice(name, str(ip_address("10.128.0.1") + number), port=port)
+        yield "services", _object("v1", "Service", name, ports=[{"port": port}])
 
 
 async def add_load(lab: Lab, client: RestClient, policies: int, services: int) -> None:

@@ -20,8 +20,9 @@ PER_CONNECTION = ("commits/conn", "entries/conn", "upcalls/conn", "megaflows/con
 FIRST_CONNECTION = ("first upcalls", "first megaflows")
 _ACTIONS = {"lookups": "ct(", "commits": "ct(commit", "recirculations": "recirc("}
 # Counts the packets that have just passed the host's conntrack, whose priority is -200.
+# The lab's control traffic and the agents' gossip do not count.
 _HOST_LOOKUPS = """table ip lookups {
-    chain tracked { ct state != untracked counter; }
+    chain tracked { udp sport 10351 return; udp dport 10351 return; ct state != untracked counter; }
     chain in { type filter hook prerouting priority -199; iifname != { lo, mgmt0 } jump tracked; }
     chain out { type filter hook output priority -199; oifname != { lo, mgmt0 } jump tracked; }
 }"""
@@ -52,7 +53,7 @@ class Counters:
     def per_connection(self, path: TrafficPath, connections: int) -> dict[str, float]:
         """Return the mean counts for a new connection, after as many others have taken the path."""
         request_rate(path, connections)
-        self._flush_conntrack()  # expiring entries would lower the count
+        self.flush_conntrack()  # expiring entries would lower the count
         with self._counting() as counts:
             request_rate(path, connections)
         return {column: round(counts[column.partition("/")[0]] / connections, 2) for column in PER_CONNECTION}
@@ -93,7 +94,7 @@ class Counters:
             }
         )
 
-    def _flush_conntrack(self) -> None:
+    def flush_conntrack(self) -> None:
         self._appctl("dpctl/flush-conntrack")
         for node in self._network.nodes:
             with inside(node.netns), Conntrack() as conntrack:

@@ -11,6 +11,7 @@ from benchmarks import common
 
 WITHIN, BETWEEN, SERVICE, EGRESS = PATHS = ("within a node", "between nodes", "Service", "Egress")
 HTTP_PORT, IPERF_PORT = 8080, 5201
+ENDPOINT_PORTS = (8080, 8081, 8082)  # the Service balances HTTP among these ports of one Pod
 EGRESS_IP = "172.31.0.157"  # on the second node
 
 

@@ -71,7 +71,7 @@ async def _measure(lab: Lab, rows: Sequence[str], repeat: int) -> list[common.Ro
 class Bench:
     def __init__(self, lab: Lab, ours: Network, baseline: Network, repeat: int) -> None:
         self._ours, self._baseline, self._repeat = ours, baseline, repeat
-        self._counters = Counters(ours, lab)
+        self._counters, self._baseline_counters = Counters(ours, lab), Counters(baseline)
 
     def measure(self, scenario: str, name: str) -> common.Row:
         ours, baseline = self._ours.paths[name], self._baseline.paths[name]
@@ -80,8 +80,10 @@ class Bench:
             row["upcalls/conn"] = self._counters.per_connection(ours, 10 * _connections())["upcalls/conn"]
         else:
             row |= self._counters.first_connection(ours) | _counts(self._counters, ours)
-            reference = _counts(Counters(self._baseline), baseline)
+            reference = _counts(self._baseline_counters, baseline)
             row |= {f"baseline {column}": reference[column] for column in ("lookups/packet", "entries/conn")}
+        self._counters.flush_conntrack()
+        self._baseline_counters.flush_conntrack()
         for unit in RATES:
             row |= self._compare(unit, ours, baseline)
         return row

@@ -12,7 +12,15 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from benchmarks import common
-from benchmarks.datapath.network import HTTP_PORT, IPERF_PORT, WITHIN, Host, Network, TrafficPath
+from benchmarks.datapath.network import (
+    ENDPOINT_PORTS,
+    HTTP_PORT,
+    IPERF_PORT,
+    WITHIN,
+    Host,
+    Network,
+    TrafficPath,
+)
 from tests.support.waiting import wait_until
 
 _NGINX = f"""
@@ -24,7 +32,7 @@ http {{
     access_log off;
     keepalive_requests 1000000;
     server {{
-        listen {HTTP_PORT};
+        {" ".join(f"listen {port};" for port in ENDPOINT_PORTS)}
         if ($uri != /$remote_addr/$server_addr) {{ return 403; }}
         return 200 ok;
     }}
@@ -40,6 +48,8 @@ def why_not() -> str | None:
 @contextmanager
 def serving(network: Network) -> Iterator[None]:
     """Run the servers, and check that each path takes the intended route."""
+    # Two paths end at this Pod, and the TIME_WAIT sockets of one would delay the connections of the other.
+    network.remote.run("sh", "-c", "echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets")
     with ExitStack() as stack:
         for host in (network.local, network.remote, network.outside):
             directory = stack.enter_context(tempfile.TemporaryDirectory())

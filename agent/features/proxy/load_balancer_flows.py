@@ -32,6 +32,7 @@ from agent.features.proxy.service_nat import ServiceNAT
 from agent.net.model import IPAddress
 
 WEIGHT = 100
+MIN_WEIGHT = 8  # gives an endpoint at least 12 hash values; each value costs an upcall and a megaflow
 HASHES = 256  # hash values that OVS distributes among a group's buckets by weight
 LARGEST = HASHES // 2  # endpoints in a group: some then have three values while others have two
 LONGEST = 65535  # seconds that a flow can last
@@ -269,7 +270,7 @@ def _even(buckets: Sequence[Bucket]) -> tuple[Bucket, ...]:
     count = len(buckets)
     if count & (count - 1) == 0:
         return tuple(buckets)
-    light = -(-count * WEIGHT // HASHES)
+    light = max(MIN_WEIGHT, -(-count * WEIGHT // HASHES))
     first, *others = buckets
     return Bucket(first.actions, WEIGHT - light), *others, Bucket(first.actions, light)
 

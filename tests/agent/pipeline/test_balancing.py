@@ -104,4 +104,4 @@ def test_endpoints_get_about_equal_parts_whatever_their_number(count: int) -> No
         found = hash_values(group)
         shares += [each / found.total() for each in found.values()]
     assert len(shares) == count
-    assert max(shares) <= min(shares) * 1.5
+    assert max(shares) <= min(shares) * (1.1 if count < 20 else 1.5)

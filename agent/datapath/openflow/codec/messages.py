@@ -230,6 +230,8 @@ BUCKETS_PER_MESSAGE = 700
 # Make select groups use the datapath's 5-tuple hash. By default OVS omits UDP ports where the datapath allows
 # it (userspace, Linux 6.5 and later), which sends all of a client's datagrams to one bucket.
 _BY_HASH = struct.pack("!HHIIxxxx16sQ", 0xFFFF, 40, 0x154D, 1, b"dp_hash", 0)
+# That hash costs a recirculation and at least 16 megaflows. A group with one bucket hashes the EtherType.
+_BY_ETH_TYPE = struct.pack("!HHIIxxxx16sQIHxx", 0xFFFF, 46, 0x154D, 1, b"hash", 0, 0x80000A02, 0xFFFF)
 _LAST_BUCKET = 0xFFFFFFFE
 _ALL_BUCKETS = 0xFFFFFFFF
 
@@ -285,7 +287,8 @@ def group_mods(next_xid: Callable[[], int], command: int, group: Group) -> list[
 def _group_mod(xid: int, command: int, group: Group, buckets: bytes, where: int) -> bytes:
     head = struct.pack("!HBxIH2xI", command, group.kind, group.number, len(buckets), where)
     chooses = group.kind == GROUP_SELECT and command in (GROUP_ADD, GROUP_MODIFY, GROUP_PUT)
-    return message(GROUP_MOD, xid, head + buckets + (_BY_HASH if chooses else b""))
+    method = _BY_ETH_TYPE if len(group.buckets) == 1 else _BY_HASH
+    return message(GROUP_MOD, xid, head + buckets + (method if chooses else b""))
 
 
 METER_ADD, METER_MODIFY, METER_DELETE = 0, 1, 2
