@@ -18,7 +18,7 @@ COUNTS = (*counts.PER_PACKET, *counts.PER_CONNECTION, *counts.FIRST_CONNECTION)
 
 def main() -> None:
     parser = common.parser("Throughput, round trips and new connections, compared with a Linux bridge.", ROWS)
-    parser.add_argument("--repeat", type=int, default=7, help="turns, of which the median counts")
+    parser.add_argument("--repeat", type=int, default=5, help="turns, of which the median counts")
     arguments = parser.parse_args()
     if arguments.repeat < 1:
         parser.error("--repeat must be at least 1")
