@@ -9,7 +9,7 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-from apis.controlplane import nodes, v1beta2
+from apis.controlplane import v1beta2
 from apis.meta.convert import ConvertError, decode, from_json, to_json
 from apis.record import Media
 from apis.schemas import definitions
@@ -61,7 +61,6 @@ NETWORK_POLICIES = _watched(
     ),
 )
 EGRESS_GROUPS = _watched("egressgroups", "EgressGroup")
-NODE_SUMMARIES = _watched("nodesummaries", nodes.KIND)  # only on the agents' stream
 SUPPORT_BUNDLE_COLLECTIONS = _watched(
     "supportbundlecollections",
     "SupportBundleCollection",

@@ -20,7 +20,7 @@ from controller.core.status.realization import REALIZED, Realization
 from controller.features.networkpolicy import admission, groups, queries, staging
 from controller.features.networkpolicy.events import FailureEvents
 from controller.features.networkpolicy.metrics import UnrealizedPolicies
-from controller.features.networkpolicy.nodes import NodePublisher
+from controller.features.networkpolicy.nodes import NODE_SUMMARIES, NodePublisher
 from controller.features.networkpolicy.subjects import SubjectPublisher
 from runtime.tasks import Supervisor
 
@@ -44,7 +44,7 @@ class NetworkPolicy(Feature, PolicyProvider):
             controller.stores,
             policies.AGENT_STORES,
             controller.markers.known,
-            optional={(nodes.PARAMETER, nodes.FORMAT): resources.NODE_SUMMARIES},
+            optional={(nodes.PARAMETER, nodes.FORMAT): NODE_SUMMARIES},
         )
 
     def add_watches(self, watches: Watches) -> None:

@@ -8,17 +8,21 @@ from __future__ import annotations
 
 import asyncio
 
-from apis.controlplane.nodes import MAX_BYTES, NodeSummaries, NodeSummariesPatch
+from apis.controlplane.nodes import KIND, MAX_BYTES, NodeSummaries, NodeSummariesPatch
 from apis.kubernetes.nodes import Node
 from apis.record import Change
+from apiserver.resources import ResourceInfo
 from apiserver.stores import Stores
 from client.resources import NODES
-from controller.core.api.resources import NODE_SUMMARIES
+from controller.core.api.resources import CONTROL_PLANE
 from controller.core.informers.tables import Table
 from runtime import log
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
+
+# Only the agents' stream carries this kind. It has no path, and is in neither discovery nor OpenAPI.
+NODE_SUMMARIES = ResourceInfo(CONTROL_PLANE, "v1beta2", "nodesummaries", KIND, store="nodesummaries")
 
 # Every change goes to every agent. These limits keep a Node that changes constantly from delaying policies.
 MAX_NODE_BYTES = 64 << 10
