@@ -8,6 +8,7 @@ import re
 import secrets
 from collections.abc import Iterator
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any
 
 from benchmarks import common
@@ -16,11 +17,13 @@ from client.rest import RestClient
 from lab import apply, pods
 from lab.addressing import OUTSIDE, node_addresses
 from lab.handle import Lab
+from lab.inventory import LabPod
 from lab.pods import Document
+from tests.support.waiting import eventually
 
 NAME = "datapath"  # of the Namespace, and of the objects that exist once
 NODES = ("node-1", "node-2")
-SERVICE_IP = "10.96.0.200"
+SERVICE_IP = "10.96.200.200"
 CHURN_PERIOD = 2.0  # seconds
 _PODS = {"client": NODES[0], "local": NODES[0], "remote": NODES[1]}
 _PORTS = [{"name": "http", "port": HTTP_PORT}, {"name": "iperf", "port": IPERF_PORT}]
@@ -129,14 +132,16 @@ async def add_load(lab: Lab, client: RestClient, policies: int, services: int) -
 
 async def replace_pods(lab: Lab, client: RestClient, stop: asyncio.Event) -> int:
     """Start and delete a Pod on each node in every period until ``stop``. Return how many became ready."""
-    path, started = f"/api/v1/namespaces/{NAME}/pods", 0
+    path, started = f"/api/v1/namespaces/{NAME}/pods", list[LabPod]()
     while not stop.is_set():
         names = {node: f"churn-{secrets.token_hex(4)}" for node in NODES}
         for node, name in names.items():
             await client.create(path, pods.pod(f"{NAME}/{name}", node=node))
         await common.pause(CHURN_PERIOD)
-        await lab.wait_pods_ready(client, [f"{NAME}/{name}" for name in names.values()], common.TIMEOUT)
+        started += await lab.wait_pods_ready(
+            client, [f"{NAME}/{name}" for name in names.values()], common.TIMEOUT
+        )
         for name in names.values():
             await client.delete(f"{path}/{name}")
-        started += len(names)
-    return started
+    await eventually(lambda: not any(Path(str(pod.netns)).exists() for pod in started), "the Pods are gone")
+    return len(started)

@@ -25,7 +25,7 @@ SINGLE = {
     "kind": "Service",
     "metadata": {"name": "single", "namespace": cluster.NAME},
     "spec": {
-        "clusterIP": "10.96.0.201",
+        "clusterIP": "10.96.200.201",
         "selector": {cluster.NAME: "remote"},
         "ports": [{"port": HTTP_PORT}],
     },
