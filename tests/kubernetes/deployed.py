@@ -291,6 +291,7 @@ class Scenario:
         await self.antctl()
         await asyncio.gather(self.checked(), Server(self).join())
         await asyncio.gather(self.renewed(), aggregate(self))
+        await self.watch_nodes_directly()
         await self.node_gone()
 
     async def old_tier(self) -> bool:
@@ -667,6 +668,16 @@ class Scenario:
         self.result["secret"] = sorted(
             (await self.cluster.get(SECRETS.path("antrea-controller-tls", "kube-system")))["data"]
         )
+
+    async def watch_nodes_directly(self) -> None:
+        """Make the Node too large for the controller to send, so that the agent has to watch Nodes."""
+        annotations = {"node.antrea.io/large": "x" * 70_000}
+        await self.cluster.kube.patch(NODES.path(NODE), {"metadata": {"annotations": annotations}})
+
+        async def is_watching() -> bool:
+            return "watch /nodes" in self.used("system:serviceaccount:kube-system:antrea-agent")
+
+        await self.expect(is_watching, "the agent watches Nodes")
 
     async def node_gone(self) -> None:
         """The last thing: a Node that leaves takes its AntreaAgentInfo along."""
