@@ -68,7 +68,7 @@ class KeyedInformer(Generic[K, T]):
         self._first_list = asyncio.Event()
         self._listeners: list[Callable[[], None]] = []
         self._object_listeners: list[Callable[[K, T | None, T | None], None]] = []
-        self._stale: set[K] = set()  # keys that the current list has not contained so far
+        self._stale: set[K] = set()  # keys to delete unless the current list contains them
 
     async def wait_synced(self) -> None:
         await self._first_list.wait()
