@@ -20,6 +20,8 @@ SLICE_SECONDS = 0.005
 SORTED_AT_ONCE = 2048
 WAKE_AT_ONCE = 128
 BEGIN_AT_ONCE = 2
+MAX_SLICES_AT_ONCE = 20
+URGENT_SHARE = 2 / 3  # below 1, or two urgent jobs would keep lengthening each other's turns
 
 
 class Pace:
@@ -42,6 +44,29 @@ class Pace:
         garbage.between_slices()
         await asyncio.sleep(self._pause)
         self._until = time.monotonic() + self._seconds
+
+
+def _urgent_slices(waited: float) -> int:
+    """Return how many slices an urgent job may use at once, after it has waited this long for its turn.
+
+    The loop handles all ready requests in each iteration. With one slice per iteration, the reports of
+    thousands of agents would delay a policy for seconds.
+    """
+    earned = int(waited * URGENT_SHARE / SLICE_SECONDS) if SLICE_SECONDS > 0 else 0
+    return max(1, min(earned, MAX_SLICES_AT_ONCE))
+
+
+class UrgentPace(Pace):
+    """A Pace whose slices grow on a busy loop, so that its job keeps a share of the time."""
+
+    __slots__ = ()
+
+    async def yield_to_loop(self) -> None:
+        garbage.between_slices()
+        began = time.monotonic()
+        await asyncio.sleep(self._pause)
+        now = time.monotonic()
+        self._until = now + self._seconds * _urgent_slices(now - began)
 
 
 async def paced(things: Iterable[T], seconds: float | None = None) -> AsyncIterator[T]:
@@ -81,7 +106,8 @@ class WatchScheduler:
 
     One change, or a mass reconnect, can wake a thousand coroutines and stall all other work. So only a few
     run per loop iteration, sharing one time slice. Changes have priority over initial states. A started
-    initial state finishes before the next begins, to save memory.
+    initial state finishes before the next begins, to save memory. On a busy loop, a backlog of changes gets
+    several slices per iteration.
     """
 
     def __init__(self) -> None:
@@ -131,15 +157,20 @@ class WatchScheduler:
         self._scheduled = True
         loop.call_soon(self._turn, loop)
 
-    def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._until = None
+    def _turn(self, loop: asyncio.AbstractEventLoop, has_backlog: bool = False) -> None:
+        waited = time.monotonic() - self._until if has_backlog and self._until is not None else 0.0
         try:
-            for waiting, at_once in ((self._live, WAKE_AT_ONCE), (self._initial, BEGIN_AT_ONCE)):
-                for _ in range(min(at_once, len(waiting))):
-                    waiting.popleft()()
-                    if self.due():
-                        break
+            for _ in range(_urgent_slices(waited)):
+                self._until = None
+                self._run_callbacks(self._live, WAKE_AT_ONCE)
+            self._run_callbacks(self._initial, BEGIN_AT_ONCE)
         finally:  # one failing callback must not stop all streams
             self._scheduled = bool(self._live or self._initial)
             if self._scheduled:
-                loop.call_soon(self._turn, loop)
+                loop.call_soon(self._turn, loop, bool(self._live))
+
+    def _run_callbacks(self, waiting: deque[Callable[[], None]], at_once: int) -> None:
+        for _ in range(min(at_once, len(waiting))):
+            waiting.popleft()()
+            if self.due():
+                break

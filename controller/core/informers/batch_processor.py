@@ -19,7 +19,7 @@ from computation.errors import MalformedObject
 from controller.core.informers import sync_metrics
 from controller.core.informers.inputs import Input, Key, Operation, Queue
 from runtime import garbage, log, metrics
-from runtime.pace import Pace
+from runtime.pace import Pace, UrgentPace
 
 logger = log.get("controller.pump")
 
@@ -150,7 +150,7 @@ class BatchProcessor:
     async def _batch(self) -> float:
         """Process one batch and return its duration in seconds."""
         started = time.perf_counter()
-        self._pace = Pace()
+        self._pace = UrgentPace()
         taken: list[Operation] = []
         await self._take(taken)
         changes = await self._compute()
