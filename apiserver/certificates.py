@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from apiserver.connections.openssl import accept_any
-from runtime import memoryfile
+from runtime import log, memoryfile
 from runtime.files import replace_file
 
 if TYPE_CHECKING:
     from cryptography import x509
 
     from runtime.tls import KeyType
+
+logger = log.get(__name__)
 
 RENEW_BEFORE = timedelta(days=90)
 
@@ -57,6 +59,23 @@ def write_private(path: Path, data: bytes) -> None:
     """Writes a file of mode 0600, atomically."""
     path.parent.mkdir(parents=True, exist_ok=True)
     replace_file(path, data, 0o600)
+
+
+def write_for_local_clients(path: Path, data: bytes) -> None:
+    """Write a private file that the server itself does not need, and only log a failure."""
+    with contextlib.suppress(OSError):
+        write_private(path, data)
+        return
+    try:
+        path.unlink(missing_ok=True)  # it is outdated, and on a full disk this makes room
+        write_private(path, data)
+    except OSError as error:
+        logger.error(
+            "%s cannot be written: %s. Local clients such as antctl may have no access until you fix that "
+            "and restart this process",
+            path,
+            error,
+        )
 
 
 class ServingTLS:

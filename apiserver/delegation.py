@@ -17,7 +17,7 @@ import msgspec
 from apiserver.auth import AllowMasters, Authenticator, Authorizer, Decision, RequestInfo, User
 from apiserver.authentication import LOOPBACK, BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
-from apiserver.certificates import write_private
+from apiserver.certificates import write_for_local_clients
 from apiserver.clientcertificates import AuthorityPool, ClientCertificates, RequestHeaders
 from apiserver.errors import unavailable
 from client.errors import ApiError, ConnectionFailed
@@ -79,7 +79,7 @@ class Access:
 
     def write_token(self) -> None:
         """Write the loopback token for antctl. Bind the port first, or a second process may overwrite it."""
-        write_private(self._token_file, self._token.encode())
+        write_for_local_clients(self._token_file, self._token.encode())
 
     async def _review_token(self, token: str) -> User | None:
         try:

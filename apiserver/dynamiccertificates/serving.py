@@ -19,7 +19,7 @@ from pathlib import Path
 
 from cryptography import x509
 
-from apiserver.certificates import KeyPair, ServingTLS, write_private
+from apiserver.certificates import KeyPair, ServingTLS, write_for_local_clients
 from apiserver.dynamiccertificates.files import ProvidedFiles
 from apiserver.dynamiccertificates.profile import CONTROLLER, Profile
 from apiserver.dynamiccertificates.rotation import Identity, RotationState, contains, joined
@@ -348,8 +348,8 @@ class Certificates:
         _EXPIRATION.set(identity.pair.leaf.not_valid_after_utc.timestamp())
         if self._secret is not None and not self._profile.webhooks_only:
             directory = self._run_dir / SELF_SIGNED_DIRECTORY  # same location as upstream
-            write_private(directory / "antrea-controller.crt", identity.pair.certificate)
-            write_private(directory / "antrea-controller.key", identity.pair.key)
+            write_for_local_clients(directory / "antrea-controller.crt", identity.pair.certificate)
+            write_for_local_clients(directory / "antrea-controller.key", identity.pair.key)
 
     async def _wait_for_files(self) -> Identity:
         deadline = loop_time() + PROVIDED_WAIT

@@ -115,3 +115,12 @@ async def test_rsa_cipher_suites_replace_a_stored_ecdsa_certificate(plane: Contr
         "client certificates still work",
         ignoring=API_ERRORS,
     )
+
+
+async def test_controller_serves_although_it_cannot_write_its_run_directory(tmp_path: Path) -> None:
+    async with running(tmp_path) as plane:
+        await plane.kill("controller")
+        (file := tmp_path / "not-a-directory").touch()
+        await plane.start_controller(runDir=str(file))
+        assert await plane.ready()
+        assert f"{file}/apiserver/loopback-client-token cannot be written" in plane.log("controller")

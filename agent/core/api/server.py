@@ -20,7 +20,7 @@ from agent.core.api.handlers import NOT_ENABLED, Handler, not_enabled, register
 from apiserver.auth import ANONYMOUS, AllowMasters, Authorizer, Decision, RequestInfo, User
 from apiserver.authentication import LOOPBACK, BearerTokens, StaticTokens
 from apiserver.authorization import ReviewedAccess, access_review_spec
-from apiserver.certificates import ServingTLS, write_private
+from apiserver.certificates import ServingTLS, write_for_local_clients
 from apiserver.errors import unavailable
 from apiserver.listener import Limits, Listener
 from apiserver.server import ApiServer
@@ -106,15 +106,7 @@ class LocalServer:
         tls = ServingTLS(await self._pair).context
         self._apply_tls(tls)
         bound = await self._listener.listen(address, port, tls=tls)
-        try:
-            self._token_file.unlink(missing_ok=True)  # on a full disk, this makes room
-            write_private(self._token_file, self._token.encode())
-        except OSError as error:
-            logger.error(
-                "%s cannot be written: %s. antctl on this node has no access until the agent is restarted",
-                self._token_file,
-                error,
-            )
+        write_for_local_clients(self._token_file, self._token.encode())
         logger.info("The local API listens on %s port %d", *bound)
         return bound
 
