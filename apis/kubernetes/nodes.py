@@ -43,6 +43,8 @@ class Spec(Struct, omit_defaults=True):
 
 class Metadata(Struct, omit_defaults=True):
     name: str = ""
+    uid: str = ""
+    created: str | None = field(name="creationTimestamp", default=None)
     deleted: str | None = field(name="deletionTimestamp", default=None)
     labels: msgspec.Raw = msgspec.Raw()
     annotations: dict[str, str] | None = None

@@ -158,31 +158,39 @@ class NodeController:
 
     async def peers(self) -> dict[str, RemoteNode]:
         """Return the desired peers by name; none in chained mode. If two Nodes' Pod CIDRs overlap, the one
-        installed first wins.
+        installed first wins, and after a restart the older one.
         """
         peers: dict[str, RemoteNode] = {}
         if self.config.traffic_mode.chained:
             return peers
         facts, taken = dict(self._facts), sorted(map(_span, self.config.pod_cidrs))
-        async for name in paced(sorted(sorted(facts), key=lambda name: name not in self._installed)):
+        order = sorted((name not in self._installed, node.created, name) for name, node in facts.items())
+        async for _, _, name in paced(order):
             peer = facts[name].remote(facts.get(self.config.name)) if name != self.config.name else None
             if peer is None:
                 continue
-            if small := next((cidr for cidr in peer.pod_cidrs if cidr.prefixlen == cidr.max_prefixlen), None):
+            if problem := self._cidr_problem(peer, taken):
                 logger.error(
-                    "The podCIDR %s of Node %s has no room for a gateway: no route to it", small, name
-                )
-                continue
-            overlap = next((cidr for cidr in peer.pod_cidrs if _overlaps(cidr, taken)), None)
-            if overlap is not None:
-                logger.error(
-                    "The podCIDR %s of Node %s is in use by another node: no route to it", overlap, name
+                    "Node %s gets no route, because its podCIDR %s. Register it again with another podCIDR",
+                    name,
+                    problem,
                 )
                 continue
             for cidr in peer.pod_cidrs:
                 bisect.insort(taken, _span(cidr))
             peers[name] = peer
         return peers
+
+    def _cidr_problem(self, peer: RemoteNode, taken: Sequence[_Span]) -> str:
+        """Return why a Pod CIDR of the peer cannot be routed, or an empty string."""
+        for cidr in peer.pod_cidrs:
+            if cidr.prefixlen == cidr.max_prefixlen:
+                return f"{cidr} has no room for a gateway"
+            if _overlaps(cidr, taken):
+                return f"{cidr} is in use by another Node"
+            if any(ip in cidr for ip in self.config.transport_ips):
+                return f"{cidr} contains the address of Node {self.config.name}"
+        return ""
 
     def set_tunnel_tracking(self, enabled: bool) -> None:
         """Set whether the host's connection tracking sees the Node's tunnel packets."""

@@ -51,6 +51,7 @@ class NodeFacts(msgspec.Struct, frozen=True):
     shared_routes: bool = False  # it is being migrated, and the previous plugin keeps its routes there
     moved: bool = False  # a migration has started its agent, which accepts other agents' packets
     summary: bytes = b""  # the partial Node object as JSON; only for the agent's own Node
+    created: str = ""  # metadata.creationTimestamp, which sorts as text
 
     @property
     def labels(self) -> dict[str, str]:
@@ -138,6 +139,7 @@ def decode_node(raw: bytes | msgspec.Raw, own_name: str = "") -> NodeFacts:
         shared_routes=migration.SHARED_ROUTES in annotations,
         moved=decoded.get(migration.LABEL) in migration.WITH_TUNNELS,
         summary=node.summary() if name == own_name else b"",
+        created=node.metadata.created or "",
     )
 
 

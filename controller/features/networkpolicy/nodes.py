@@ -51,6 +51,8 @@ class NodePublisher:
         problem = "the watch of Nodes is failing" if self.table.failing else _size_problem(nodes)
         if problem and problem != self._problem:
             logger.warning("Agents have to watch Nodes themselves, because %s", problem)
+        elif self._problem and not problem:
+            logger.info("Agents receive Nodes from this controller again")
         self._problem = problem
         if problem:
             self._withdraw()

@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.core.nodes.controller import NodeController
+from apis.kubernetes.nodes import decode
 from client.watch import WatchFrame
 from tests.agent.pipeline.nodes import NODE1
 
@@ -60,3 +61,29 @@ def test_a_node_is_a_peer_unless_its_pods_overlap_with_those_of_one_before(
         if not any(map(cidr.overlaps, taken)):
             taken.append(cidr)
     assert [peer.pod_cidrs[0] for peer in asyncio.run(nodes.peers()).values()] == taken[1:]
+
+
+def summary(name, cidr, **metadata):
+    node = json.loads(event(name, cidr).object)
+    node["metadata"] |= metadata
+    return WatchFrame("MODIFIED", decode(json.dumps(node)).summary())
+
+
+async def peers_after(*events):
+    nodes = controller()
+    await nodes.events(events)
+    return list(await nodes.peers())
+
+
+async def test_starting_agent_gives_a_duplicate_pod_cidr_to_the_older_node():
+    newer = summary("a", "10.77.2.0/24", creationTimestamp="2026-02-01T00:00:00Z")
+    older = summary("b", "10.77.2.0/24", creationTimestamp="2026-01-01T00:00:00Z")
+    assert await peers_after(newer, older) == ["b"]
+
+
+async def test_pod_cidr_that_contains_the_agents_address_gets_no_route():
+    assert await peers_after(summary("a", "192.0.2.0/29"), summary("b", "10.77.2.0/24")) == ["b"]
+
+
+async def test_unreadable_node_does_not_inherit_the_route_of_its_predecessor():
+    assert await peers_after(summary("a", "10.77.2.0/24", uid="1"), summary("a", "invalid", uid="2")) == []
