@@ -59,6 +59,7 @@ async def _measure(
 
 async def run(arguments: Namespace) -> list[common.Row]:
     progress, rows = common.Progress(), []
+    selected = common.chosen(list(ROWS), arguments.only)
     with tempfile.TemporaryDirectory(prefix="bench-answers-") as directory:
         size = filling.Size(arguments.scale)
         async with cluster.running(size, arguments.keep, Path(directory), progress) as bench:
@@ -67,7 +68,7 @@ async def run(arguments: Namespace) -> list[common.Row]:
             token = (plane.run_dir / "apiserver" / "loopback-client-token").read_text()
             target = load.bearer(plane.controller_port, token)
             version = (await plane.json(POLICIES, plane.direct, limit="1"))["metadata"]["resourceVersion"]
-            for row in common.chosen(list(ROWS), arguments.only):
+            for row in selected:
                 progress(row)
                 path, accept = ROWS[row]
                 path = path.format(version=version)
@@ -82,8 +83,8 @@ async def run(arguments: Namespace) -> list[common.Row]:
 def main() -> None:
     parser = common.parser("How long others wait for a long answer of antrea-controller.", list(ROWS))
     parser.add_argument("--scale", type=float, default=1.0, help="of the cluster's size (default 1)")
-    parser.add_argument("--keep", metavar="DIR", type=Path, help="keep the filled etcd there")
-    parser.add_argument("--repeat", type=int, default=3, help="requests of each kind (default 3)")
+    parser.add_argument("--keep", metavar="DIR", type=common.directory, help="keep the filled etcd there")
+    parser.add_argument("--repeat", type=common.count, default=3, help="requests of each kind (default 3)")
     arguments = parser.parse_args()
     rows = asyncio.run(run(arguments))
     summary = filling.content(filling.Size(arguments.scale)).summary

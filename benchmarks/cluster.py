@@ -477,7 +477,7 @@ def main() -> None:
     parser = common.parser("antrea-controller behind a real kube-apiserver with a large cluster.", ROWS)
     parser.add_argument("--scale", type=float, default=1.0, help="of the cluster's size (default 1)")
     parser.add_argument(
-        "--keep", metavar="DIR", type=Path, help="keep the filled etcd there, and use it again"
+        "--keep", metavar="DIR", type=common.directory, help="keep the filled etcd there, and use it again"
     )
     parser.add_argument("--repeat", type=common.count, default=3, help="starts of the controller (default 3)")
     parser.add_argument("--nodes", type=int, help="how many there are (default: 1,000 times the scale)")

@@ -17,14 +17,15 @@ import statistics
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
-from types import FrameType
+from types import FrameType, TracebackType
 from typing import Any, Protocol, TypeVar
 
 Row = dict[str, Any]
 T = TypeVar("T")
 TIMEOUT = 600.0  # seconds
+COMPARING = "ANTREA_BENCHMARK_COMPARING"  # set by benchmarks.compare, whose revision may lack some rows
 _SMOKE = "ANTREA_BENCHMARK_SMOKE"  # an environment variable, so that child processes use the same sizes
 
 
@@ -74,16 +75,27 @@ class Progress:
 
 def duration(argument: str) -> float:
     """Parse a command-line argument that is a length of time."""
-    if not 0 < float(argument) < math.inf:
-        raise argparse.ArgumentTypeError(f"must be a finite number above 0, not {argument}")
-    return float(argument)
+    with suppress(ValueError):
+        if 0 < float(argument) < math.inf:
+            return float(argument)
+    raise argparse.ArgumentTypeError(f"must be a number above 0 without a unit, such as 5, not {argument}")
 
 
 def count(argument: str) -> int:
     """Parse a command-line argument that is a number of repetitions."""
-    if int(argument) < 1:
-        raise argparse.ArgumentTypeError(f"must be at least 1, not {argument}")
-    return int(argument)
+    with suppress(ValueError):
+        if int(argument) >= 1:
+            return int(argument)
+    raise argparse.ArgumentTypeError(f"must be a whole number of at least 1, not {argument}")
+
+
+def directory(argument: str) -> Path:
+    """Parse a command-line argument that is a directory, which need not exist yet."""
+    path = Path(argument)
+    for each in (path, *path.parents):
+        if os.path.exists(each) and not each.is_dir():
+            raise argparse.ArgumentTypeError(f"must be a new or existing directory, but {each} is a file")
+    return path
 
 
 def _output_file(argument: str) -> str:
@@ -99,10 +111,20 @@ def _interrupt(number: int, frame: FrameType | None) -> None:
     (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
 
 
+def _report_uncaught(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+    if isinstance(error, KeyboardInterrupt):
+        print("Interrupted.", file=sys.stderr)
+        sys.exit(128 + signal.SIGINT)
+    sys.__excepthook__(kind, error, trace)
+
+
 def parser(description: str, rows: Sequence[str]) -> argparse.ArgumentParser:
-    """Return a benchmark's parser, and make SIGTERM act like Ctrl-C so that the benchmark removes its lab."""
+    """Return a benchmark's parser. Make Ctrl-C and SIGTERM exit with status 130 after the cleanup."""
     signal.signal(signal.SIGTERM, _interrupt)
-    made = argparse.ArgumentParser(description=description, epilog="Rows: " + "; ".join(rows))
+    sys.excepthook = _report_uncaught
+    module = sys.modules["__main__"].__spec__
+    command = f"python -m {module.name.removesuffix('.__main__')}" if module else None
+    made = argparse.ArgumentParser(command, description=description, epilog="Rows: " + "; ".join(rows))
     made.add_argument("--json", metavar="FILE", type=_output_file, help="write the rows to FILE as well")
     made.add_argument("--only", metavar="ROW", action="append", help="measure only rows that contain ROW")
     made.add_argument(
@@ -115,12 +137,13 @@ def parser(description: str, rows: Sequence[str]) -> argparse.ArgumentParser:
 
 
 def chosen(rows: Sequence[str], only: Sequence[str] | None) -> list[str]:
-    """Return the rows that ``--only`` selects. Exit if none matches."""
+    """Return the rows that ``--only`` selects. Exit if one of its values matches no row."""
     if not only:
         return list(rows)
     found = [row for row in rows if any(part.lower() in row.lower() for part in only)]
-    if not found:
-        sys.exit(f"--only {', '.join(only)}: no such row; there are: {'; '.join(rows)}")
+    unknown = [part for part in only if not any(part.lower() in row.lower() for row in rows)]
+    if not found or (unknown and COMPARING not in os.environ):
+        sys.exit(f"--only {', '.join(unknown)}: no such row; there are: {'; '.join(rows)}")
     return found
 
 
@@ -162,10 +185,10 @@ async def measure_in_turn(
     arguments: argparse.Namespace,
 ) -> list[Row]:
     """Measure each selected row ``--repeat`` times on one bench. Row names go in ``column``."""
-    progress = Progress()
+    progress, selected = Progress(), chosen(rows, arguments.only)
     async with running(progress) as bench:
         measured: list[Row] = []
-        for row in chosen(rows, arguments.only):
+        for row in selected:
             progress(row)
             measured.append({column: row, **await bench.measure(row, arguments.repeat)})
         return measured
@@ -176,8 +199,16 @@ def finish(
 ) -> None:
     """Print the table, write the JSON."""
     print_table(title, columns, measured)
+    write_json(measured, arguments)
+
+
+def write_json(measured: Sequence[Row], arguments: argparse.Namespace) -> None:
+    """Write the rows to the file of ``--json``, if there is one. Exit if that fails."""
     if arguments.json:
-        Path(arguments.json).write_text(json.dumps(measured, indent=2) + "\n")
+        try:
+            Path(arguments.json).write_text(json.dumps(measured, indent=2) + "\n")
+        except OSError as error:
+            sys.exit(f"--json {arguments.json}: {error.strerror}; name a writable file on a disk with space")
 
 
 def text(value: Any) -> str:

@@ -7,12 +7,10 @@ goes first. Slow rows run only if ``--only`` selects them. Both sides are copies
 with this interpreter's third-party packages and the same hash seed in each round. An unmeasured first round
 caches their bytecode and data.
 
-- **ratio**: checkout / REV, averaged over the rounds. All values are times or sizes, so below 1 is better.
-- **spread**: the lowest and highest ratio of any round.
-- **interval**: the ratio's confidence interval. It is corrected for the number of figures and checks.
-- **verdict**: see benchmarks.verdicts. An undecided figure may or may not have changed.
+`LEGEND` explains the columns, and benchmarks.verdicts the verdicts.
 
 The exit status is 1 if a benchmark failed to run on either side. The measurements do not affect it.
+After Ctrl-C or SIGTERM, the table has the completed rounds and the status is 130.
 """
 
 from __future__ import annotations
@@ -34,6 +32,12 @@ from benchmarks.rounds import COLUMNS, Figures, Limits
 from benchmarks.verdicts import MIN_PAIRS, Verdict
 from tests.support.release import CHECKOUT, Installation
 
+LEGEND = """
+REV, checkout: each side's median. All figures are times or sizes, so a ratio below 1 is better.
+ratio: the trimmed geometric mean of each round's checkout / REV, not the quotient of the medians.
+spread: the lowest and the highest ratio of a single round.
+interval: the ratio's confidence interval, which decides the verdict.
+"""
 UNITS = frozenset({"s", "seconds", "ms", "us", "MB"})  # a column with one of these words is compared
 # These use only APIs that every revision has, so the checkout's version measures both sides.
 FROM_CHECKOUT = (
@@ -60,6 +64,7 @@ _SUPPORT_FROM_CHECKOUT = (
     "tests/support/waiting.py",
 )
 _GO_MODULE = "tests/kubernetes/go"
+_SLOW = " (slow)"
 
 
 @dataclass(frozen=True)
@@ -152,6 +157,7 @@ class Side:
         environment = {key: value for key, value in os.environ.items() if not key.startswith("PYTHON")}
         environment["PATH"] = f"{self._commands}{os.pathsep}{os.environ['PATH']}"
         environment["PYTHONHASHSEED"] = str(seed)
+        environment[common.COMPARING] = "1"
         with subprocess.Popen(
             command,
             cwd=self._source,
@@ -203,12 +209,14 @@ def export(revision: str, target: Path) -> Path:
     """Extract the revision's files into ``target``. Exit without git, or if the revision is unknown."""
     if reason := why_not():
         sys.exit(reason)
-    command = ["git", "-C", str(CHECKOUT), "archive", "--end-of-options", revision]
+    command = ["git", "-C", str(CHECKOUT), "archive", "--end-of-options", f"{revision}^{{commit}}"]
     packed = subprocess.run(command, capture_output=True)
     if packed.returncode:
         sys.exit(f"{revision} is no revision of this checkout: name a commit, branch or tag of `git log`")
     target.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", str(target)], input=packed.stdout, check=True)
+    unpacked = subprocess.run(["tar", "-x", "-C", str(target)], input=packed.stdout, capture_output=True)
+    if unpacked.returncode:  # tar reports every file, and a partial write without its reason
+        raise OSError("; ".join(unpacked.stderr.decode(errors="replace").splitlines()[:2]))
     for path in (*(f"benchmarks/{name}" for name in FROM_CHECKOUT), *_SUPPORT_FROM_CHECKOUT):
         (target / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(CHECKOUT / path, target / path)
@@ -227,6 +235,19 @@ def copy_checkout(target: Path, checkout: Path = CHECKOUT) -> Path:
     return target
 
 
+def _install(revision: str, scratch: Path) -> tuple[Side, Side]:
+    try:
+        return (
+            Side(revision, export(revision, scratch / "old/source"), scratch / "old/venv"),
+            Side("the checkout", copy_checkout(scratch / "new/source"), scratch / "new/venv"),
+        )
+    except OSError as error:
+        sys.exit(
+            f"Cannot copy {revision} and the checkout to {scratch.parent}: {error}. "
+            "Set TMPDIR to a directory with free space."
+        )
+
+
 def summarize(table: Sequence[common.Row]) -> str:
     """Return the number of figures with each verdict."""
     counts = Counter(row["verdict"].partition(":")[0] for row in table)
@@ -240,15 +261,14 @@ def summarize(table: Sequence[common.Row]) -> str:
 
 def main() -> None:
     quick = [each.label(row) for each in BENCHMARKS for row in each.quick]
-    slow = [each.label(row) for each in BENCHMARKS for row in each.slow]
-    parser = common.parser("The checkout against a revision.", [*quick, *(f"{row} (slow)" for row in slow)])
+    slow = [each.label(row) + _SLOW for each in BENCHMARKS for row in each.slow]
+    parser = common.parser("The checkout against a revision.", quick + slow)
     parser.add_argument("revision", metavar="REV", help="a commit, branch or tag")
     parser.add_argument(
         "--rounds",
         type=common.count,
-        default=Limits.rounds,
         metavar="N",
-        help=f"the most runs of each side (default %(default)s); a verdict needs {MIN_PAIRS}",
+        help=f"maximum runs per side (default {Limits.rounds}, 1 with --smoke); a verdict needs {MIN_PAIRS}",
     )
     parser.add_argument(
         "--minutes",
@@ -258,22 +278,21 @@ def main() -> None:
         help="how long an undecided row is repeated (default %(default)g)",
     )
     parser.add_argument(
-        "--data", type=Path, metavar="DIR", help="keep the generated clusters there for reuse"
+        "--data", type=common.directory, metavar="DIR", help="keep the generated clusters there for reuse"
     )
     arguments = parser.parse_args()
     wanted = common.chosen(quick + slow, arguments.only) if arguments.only else quick
+    wanted = [label.removesuffix(_SLOW) for label in wanted]
     batches = [(each, rows) for each in BENCHMARKS for rows in each.batches(wanted)]
-    limits = Limits(arguments.rounds, 60 * arguments.minutes, Limits.risk / len(batches))
+    most_rounds = arguments.rounds or common.size(Limits.rounds, smoke=1)
+    limits = Limits(most_rounds, 60 * arguments.minutes, Limits.risk / len(batches))
     progress = common.Progress()
     table: list[common.Row] = []
-    failures = []
+    failures, interrupted = [], False
     with tempfile.TemporaryDirectory(prefix="antrea-compare-") as temporary:
         scratch = Path(temporary)
         data = (arguments.data or scratch).resolve()
-        old = Side(
-            arguments.revision, export(arguments.revision, scratch / "old/source"), scratch / "old/venv"
-        )
-        new = Side("the checkout", copy_checkout(scratch / "new/source"), scratch / "new/venv")
+        old, new = _install(arguments.revision, scratch)
 
         def measure(side: Side, benchmark: Benchmark, rows: Sequence[str], number: int) -> Figures:
             step = f"round {number}" if number else "warm-up"
@@ -288,9 +307,19 @@ def main() -> None:
                 table += rounds.compare(before, after, rows, limits)
             except BenchmarkFailed as failure:
                 failures.append(f"Not compared: {failure}")
-    common.finish(f"The checkout against {old.name}; {common.conditions()}", COLUMNS, table, arguments)
-    print(summarize(table))
-    sys.exit("\n".join(failures) or 0)
+            except KeyboardInterrupt as interrupt:
+                table += interrupt.table if isinstance(interrupt, rounds.Interrupted) else []
+                interrupted = True
+                break
+    if table:
+        common.print_table(f"The checkout against {old.name}; {common.conditions()}", COLUMNS, table)
+        print(LEGEND, summarize(table), sep="\n", flush=True)
+    for message in failures:
+        print(message, file=sys.stderr)
+    common.write_json(table, arguments)
+    if interrupted:
+        raise KeyboardInterrupt
+    sys.exit(1 if failures else 0)
 
 
 if __name__ == "__main__":

@@ -343,7 +343,7 @@ def main() -> None:
     parser.add_argument(
         "--repeat", type=common.count, default=3, help="processes per measurement (default 3)"
     )
-    parser.add_argument("--data", type=Path, help="keep the generated lists in this directory")
+    parser.add_argument("--data", type=common.directory, help="keep the generated lists in this directory")
     parser.add_argument("--upstream", metavar="PROGRAM", type=Path, help="its compiled test")
     parser.add_argument("--measure", choices=MEASURES, help=argparse.SUPPRESS)
     parser.add_argument("--generate", choices=shapes.SHAPES, help=argparse.SUPPRESS)

@@ -147,7 +147,9 @@ def joining(place: Cluster) -> dict[str, float]:
 
 def main() -> None:
     parser = common.parser("Throughput and latency between pods of two nodes that encrypt.", list(MODES))
-    parser.add_argument("--repeat", type=int, default=150, help="turns, of which the median counts")
+    parser.add_argument(
+        "--repeat", type=common.count, default=150, help="turns, of which the median counts (default 150)"
+    )
     arguments = parser.parse_args()
     rows = guest.on_kernel_datapath(measure, common.chosen(list(MODES), arguments.only), arguments.repeat)
     common.finish(f"Encryption, {guest.kernel_name()}, {common.conditions()}", COLUMNS, rows, arguments)

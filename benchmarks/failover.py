@@ -357,7 +357,7 @@ async def running(progress: Progress, routed: bool = False) -> AsyncIterator[Ben
 
 def main() -> None:
     parser = common.parser("How long an Egress IP is away when its node is lost.", [*ROWS, BGP])
-    parser.add_argument("--repeat", type=int, default=10, help="rounds per row (default 10)")
+    parser.add_argument("--repeat", type=common.count, default=10, help="rounds per row (default 10)")
     arguments = parser.parse_args()
     selected = set(common.chosen([*ROWS, BGP], arguments.only))
     if BGP in selected and not bgp.is_installed():

@@ -187,7 +187,9 @@ async def running(progress: common.Progress) -> AsyncIterator[Footprint]:
 
 def main() -> None:
     parser = common.parser("What an agent costs its node.", ROWS)
-    parser.add_argument("--repeat", type=int, default=50, help="times that a label or an Egress changes")
+    parser.add_argument(
+        "--repeat", type=common.count, default=50, help="times that a label or an Egress changes (default 50)"
+    )
     arguments = parser.parse_args()
     rows = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
     common.finish(f"An agent's footprint; {common.conditions()}", COLUMNS, rows, arguments)

@@ -40,7 +40,7 @@ def measure(name: str, repeat: int) -> common.Row:
 
 def main() -> None:
     parser = common.parser("What the import of each program costs.", ROWS)
-    parser.add_argument("--repeat", type=int, default=5, help="processes per row (default 5)")
+    parser.add_argument("--repeat", type=common.count, default=5, help="processes per row (default 5)")
     arguments = parser.parse_args()
     title = f"Imports; {common.conditions()}"
     common.run(title, COLUMNS, ROWS, lambda row, _: measure(row, arguments.repeat), arguments)

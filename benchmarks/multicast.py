@@ -62,7 +62,7 @@ async def running(progress: common.Progress) -> AsyncIterator[Bench]:
 
 def main() -> None:
     parser = common.parser("How soon a multicast join delivers its first packet.", ROWS)
-    parser.add_argument("--repeat", type=int, default=20, help="joins per row (default 20)")
+    parser.add_argument("--repeat", type=common.count, default=20, help="joins per row (default 20)")
     arguments = parser.parse_args()
     measured = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
     common.finish(common.conditions(), COLUMNS, measured, arguments)

@@ -372,7 +372,13 @@ async def measure_all(rows: list[str], count: int, progress: Progress) -> dict[s
 
 def main() -> None:
     parser = common.parser("How fast a change of policy is in force.", ROWS)
-    parser.add_argument("--repeat", type=int, default=100, metavar="N", help="samples of each single change")
+    parser.add_argument(
+        "--repeat",
+        type=common.count,
+        default=100,
+        metavar="N",
+        help="samples of each single change (default 100)",
+    )
     arguments = parser.parse_args()
     rows = common.chosen(ROWS, arguments.only)
     progress = Progress()

@@ -102,7 +102,7 @@ async def running(progress: Progress) -> AsyncIterator[Bench]:
 
 def main() -> None:
     parser = common.parser("How long it takes until another controller has taken over.", ROWS)
-    parser.add_argument("--repeat", type=int, default=5, help="rounds per row (default 5)")
+    parser.add_argument("--repeat", type=common.count, default=5, help="rounds per row (default 5)")
     arguments = parser.parse_args()
     measured = asyncio.run(common.measure_in_turn(running, ROWS, COLUMNS[0], arguments))
     common.finish(common.conditions(), COLUMNS, measured, arguments)

@@ -19,6 +19,13 @@ Figures = dict[tuple[str, str], float]  # by row and column
 Measure = Callable[[Sequence[str], int], Figures]  # takes the values of --only and the round's number
 
 
+class Interrupted(KeyboardInterrupt):
+    """A comparison was interrupted. ``table`` covers the rounds that both sides completed."""
+
+    def __init__(self, table: list[common.Row]) -> None:
+        self.table = table
+
+
 @dataclass(frozen=True)
 class Limits:
     """The limits of one comparison. ``seconds`` applies after the first MIN_PAIRS rounds."""
@@ -63,26 +70,35 @@ class _Samples:
 
 
 def compare(before: Measure, after: Measure, only: Sequence[str], limits: Limits) -> list[common.Row]:
-    """Return a table row for each figure of the benchmark rows that ``only`` selects."""
+    """Return a table row for each figure of the benchmark rows that ``only`` selects. Raises Interrupted."""
     samples = defaultdict[tuple[str, str], _Samples](_Samples)
     deadline = time.monotonic() + limits.seconds
     table: list[common.Row] = []
     for number in range(1, limits.rounds + 1):
-        for is_after in (True, False) if number % 2 else (False, True):
-            for key, value in (after if is_after else before)(only, number).items():
+        order = (True, False) if number % 2 else (False, True)
+        try:
+            pair = {is_after: (after if is_after else before)(only, number) for is_after in order}
+        except KeyboardInterrupt:
+            raise Interrupted(_table(samples, limits)) from None
+        for is_after, figures in pair.items():
+            for key, value in figures.items():
                 (samples[key].after if is_after else samples[key].before)[number] = value
         # After an even number of rounds, each side has gone first equally often.
         is_late = number >= MIN_PAIRS and number % 2 == 0 and time.monotonic() >= deadline
         if is_late or number in limits.checks:
-            risk = limits.risk / len(samples) / len(limits.checks)  # Bonferroni's correction
-            table = [
-                {"row": row, "figure": column, **values.summarize(risk)}
-                for (row, column), values in samples.items()
-            ]
+            table = _table(samples, limits)
             only = [part for part in only if any(_needs_more_rounds(row, part) for row in table)]
             if is_late or not only:
                 break
     return table
+
+
+def _table(samples: dict[tuple[str, str], _Samples], limits: Limits) -> list[common.Row]:
+    intervals = len(samples) * len(limits.checks)  # for Bonferroni's correction
+    return [
+        {"row": row, "figure": column, **values.summarize(limits.risk / intervals)}
+        for (row, column), values in samples.items()
+    ]
 
 
 def _needs_more_rounds(row: common.Row, only: str) -> bool:

@@ -139,7 +139,7 @@ async def run(arguments: argparse.Namespace) -> list[common.Row]:
 
 if __name__ == "__main__":
     parser = common.parser(__doc__, ROWS)
-    parser.add_argument("--repeat", type=int, default=5)
+    parser.add_argument("--repeat", type=common.count, default=5, help="measurements per row (default 5)")
     arguments = parser.parse_args()
     measured = asyncio.run(run(arguments))
     common.finish(f"antctl ui; {common.conditions()}", COLUMNS, measured, arguments)

@@ -196,7 +196,7 @@ def main() -> None:
     parser.add_argument("--upstream", metavar="PROGRAM", action="append", default=[])
     parser.add_argument("--flows", type=int, default=200_000)
     parser.add_argument("--pairs", type=int, default=1000, help="of Pods, at most 65,536")
-    parser.add_argument("--repeat", type=int, default=5)
+    parser.add_argument("--repeat", type=common.count, default=5, help="measurements per row (default 5)")
     arguments = parser.parse_args()
     chosen = common.chosen(ROWS, arguments.only)
     upstream.isolate()

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
-
 from benchmarks import common
 from benchmarks.flowexport import aggregator, node, store
 
@@ -24,8 +21,7 @@ def main() -> None:
         if measured:
             common.print_table(f"{part.TITLE} ({common.conditions()})", part.COLUMNS, measured)
         everything += measured
-    if arguments.json:
-        Path(arguments.json).write_text(json.dumps(everything, indent=2) + "\n")
+    common.write_json(everything, arguments)
 
 
 if __name__ == "__main__":

@@ -85,6 +85,11 @@ class Bench:
         while self._replicas:
             await self._kill(self._replicas.pop())
 
+    async def close(self) -> None:
+        """End the replicas without a write to etcd, which Ctrl-C may have ended."""
+        while self._replicas:
+            await self._replicas.pop().end()
+
     async def _kill(self, replica: Replica) -> None:
         await replica.end()
         await self.dataset.publish_replica(replica.controller_port, present=False)
@@ -235,5 +240,5 @@ async def running(nodes: int, progress: common.Progress) -> AsyncIterator[Bench]
             ignoring=API_ERRORS,
         )
         bench = Bench(cluster, dataset, generator, progress)
-        stack.push_async_callback(bench.stop_replicas)
+        stack.push_async_callback(bench.close)
         yield bench

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import sys
 from importlib import import_module
 from pathlib import Path
 
@@ -67,6 +68,16 @@ def test_export_without_git_names_the_remedy(tmp_path: Path, monkeypatch: pytest
 
 
 @pytest.mark.skipif(bool(compare.why_not()), reason=compare.why_not() or "")
-def test_an_unknown_revision_is_named(tmp_path: Path) -> None:
-    with pytest.raises(SystemExit, match="no-such-thing is no revision"):
-        export("no-such-thing", tmp_path)
+@pytest.mark.parametrize("revision", ["no-such-thing", "HEAD:docs"])
+def test_an_unknown_revision_is_named(revision: str, tmp_path: Path) -> None:
+    with pytest.raises(SystemExit, match=f"{revision} is no revision"):
+        export(revision, tmp_path)
+
+
+@pytest.mark.skipif(bool(compare.why_not()), reason=compare.why_not() or "")
+def test_a_copy_that_does_not_fit_is_reported_in_one_line() -> None:
+    command = ["sh", "-c", 'ulimit -f 1; exec "$0" -B -m benchmarks.compare HEAD', sys.executable]
+    done = subprocess.run(command, cwd=compare.CHECKOUT, capture_output=True, text=True, timeout=60)
+    (line,) = done.stderr.splitlines()
+    assert line.startswith("Cannot copy HEAD")
+    assert "Set TMPDIR" in line

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from benchmarks.rounds import Limits, compare
+from benchmarks.rounds import Interrupted, Limits, compare
 from benchmarks.verdicts import Verdict, critical_t
 
 ROWS = [f"row {number:02}" for number in range(20)]
@@ -72,6 +72,18 @@ def test_only_undecided_rows_are_repeated_up_to_the_limits(limits, steady, noisy
 
     table = compare(measure, measure, ["steady", "noisy"], limits)
     assert [(row["rounds"], row["verdict"]) for row in table] == [steady, noisy, (steady[0], "undecided")]
+
+
+@pytest.mark.parametrize(("last", "expected"), [(1, []), (3, [(2, 1.5)]), (4, [(3, 2)])])
+def test_an_interrupt_keeps_the_rounds_that_both_sides_completed(last, expected):
+    def before(rows, number):
+        if number == last:
+            raise KeyboardInterrupt
+        return {("a", "s"): 1}
+
+    with pytest.raises(Interrupted) as caught:
+        compare(before, lambda _, number: {("a", "s"): number}, ["a"], Limits())
+    assert [(row["rounds"], row["checkout"]) for row in caught.value.table] == expected
 
 
 def test_a_figure_without_a_ratio_is_listed_as_undecided():

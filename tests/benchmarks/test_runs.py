@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from argparse import Namespace
 
 import pytest
 
@@ -32,7 +33,23 @@ def test_sigterm_lets_a_benchmark_clean_up(sigint):
     command = [sys.executable, "-c", TERMINATED.format(sigint)]
     done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=60)
     assert done.stdout == "cleaned up\n"
-    assert done.returncode != 0
+    assert (done.returncode, done.stderr) == (130, "Interrupted.\n")
+
+
+def test_a_package_names_its_command_and_keeps_the_traceback_of_an_error(tmp_path):
+    (tmp_path / "toy").mkdir()
+    program = "from benchmarks import common; common.parser('', []).print_usage(); 1 / 0"
+    (tmp_path / "toy/__main__.py").write_text(program)
+    command = ["env", f"PYTHONPATH={tmp_path}", sys.executable, "-m", "toy"]
+    done = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=60)
+    assert done.stdout.startswith("usage: python -m toy [-h]")
+    assert (done.returncode, done.stderr.split()[0]) == (1, "Traceback")
+
+
+def test_a_full_disk_is_reported_after_the_table(capsys):
+    with pytest.raises(SystemExit, match="--json /dev/full: No space left on device; name a"):
+        common.finish("", ["row"], [{"row": "measured"}], Namespace(json="/dev/full"))
+    assert "measured" in capsys.readouterr().out
 
 
 def test_the_sides_take_turns_at_going_first():
