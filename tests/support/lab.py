@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import secrets
 import shutil
@@ -62,7 +63,7 @@ def running_lab(
         failed = False
     finally:
         if lab.directory.exists:
-            if failed:
+            if failed and not isinstance(sys.exception(), KeyboardInterrupt | asyncio.CancelledError):
                 print_logs(lab)
             lab.down()
 
