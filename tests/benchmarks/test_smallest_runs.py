@@ -169,7 +169,7 @@ def test_benchmarks_that_compare_copies_into_a_release_import_there(tmp_path):
 
 def test_every_benchmark_and_documented_runner_has_a_smallest_run():
     programs = [
-        *(path for path in CHECKOUT.glob("benchmarks/**/*.py") if '"__main__"' in path.read_text()),
+        *(path for path in CHECKOUT.glob("benchmarks/**/*.py") if '== "__main__"' in path.read_text()),
         *CHECKOUT.glob("benchmarks/**/__main__.py"),
         *CHECKOUT.glob("tests/**/__main__.py"),
     ]
