@@ -20,7 +20,7 @@ from agent.assembly import build_agent
 from agent.config import Settings
 from agent.core.feature import Features
 from agent.registry import FEATURES, load
-from runtime import command, log
+from runtime import allocator, command, log
 from runtime.tasks import Supervisor
 
 logger = log.get("agent")
@@ -28,6 +28,7 @@ logger = log.get("agent")
 
 async def serve(supervisor: Supervisor, settings: Settings) -> None:
     """Build and start the agent, then return. The supervisor keeps its tasks running."""
+    allocator.map_large_buffers()
     agent = await build_agent(supervisor, settings)
     features = Features(FEATURES, agent)
     await agent.waiting.listen()
