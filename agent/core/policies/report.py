@@ -33,8 +33,11 @@ PROTOBUF = "application/vnd.kubernetes.protobuf"
 
 
 def longest_delay(nodes: int) -> float:
-    """Return the seconds over which a cluster's agents spread their reports about the same change."""
-    return (period_factor(nodes) - 1) / 2
+    """Return the seconds over which a cluster's agents spread their reports about the same change.
+
+    About 500 reports a second leave the controller time for health checks.
+    """
+    return float(period_factor(nodes) - 1)
 
 
 class Sink(Protocol):

@@ -45,7 +45,7 @@ async def test_last_status_wins_while_report_is_pending_or_in_flight(later, unde
     assert (heard[0], heard[-1], waiting) == ("", later[-1], [])
 
 
-async def test_agent_among_5000_delays_its_report_by_up_to_4_5_seconds(monkeypatch) -> None:
+async def test_agent_among_5000_delays_its_report_by_up_to_9_seconds(monkeypatch) -> None:
     ranges, connected = [], asyncio.Event()
     monkeypatch.setattr("random.uniform", lambda *bounds: ranges.append(bounds) or bounds[1])
 
@@ -58,8 +58,8 @@ async def test_agent_among_5000_delays_its_report_by_up_to_4_5_seconds(monkeypat
     reporter.put([Realization("p", 1, "")])
     await connected.wait()
     running.cancel()
-    assert ranges == [(0, 4.5)]
-    assert loop_time() == pytest.approx(GATHER + 4.5)
+    assert ranges == [(0, 9)]
+    assert loop_time() == pytest.approx(GATHER + 9)
 
 
 async def test_report_is_retried_every_3_seconds_during_outage(monkeypatch) -> None:
