@@ -13,7 +13,7 @@ TIER = $(PYTEST) --tier $@ $(if $(SOAK),,-m "not soak")
 WORKERS = --dist loadgroup --no-loadscope-reorder -n
 # The longest tiers start first, so that no core is idle at the end.
 FIRST_TIERS = unit lint types packets
-OTHER_TIERS = kernel scenarios kubernetes cluster daemons runners failover
+OTHER_TIERS = kernel scenarios cluster kubernetes daemons runners failover
 
 .PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
 	coverage lab vm conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
