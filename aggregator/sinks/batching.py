@@ -10,7 +10,6 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from typing import Any, TypeVar
@@ -22,6 +21,7 @@ from apis.flow.query import KEPT
 from apis.flow.record import Flow
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.timeouts import wait_for_event
 
 logger = log.get(__name__)
 
@@ -119,9 +119,7 @@ class BatchingSink(Sink):
                 backoff.reset()
                 if not self._has_batch():
                     self._due.clear()
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout_at(again):
-                            await self._due.wait()
+                    await wait_for_event(self._due, again)
         except asyncio.CancelledError:
             late = asyncio.get_running_loop().call_later(LATE, self._warn_of_delay)
             while self._queue and not self.problem:

@@ -7,7 +7,6 @@ repaired while the leader is unreachable.
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 
 from apis.antrea.tiers import tier_name
 from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
@@ -22,6 +21,7 @@ from multicluster.store import Document, Snapshot, annotations_of, work_queue
 from runtime import log
 from runtime.clock import stamp
 from runtime.loopclock import loop_time
+from runtime.timeouts import wait_for_event
 
 logger = log.get(__name__)
 
@@ -95,9 +95,7 @@ class PolicyImports:
                 break
             self._set_ready(f"Not connected to other clusters: {obstacles or slow}")
             self._progress.clear()
-            with suppress(TimeoutError):
-                async with asyncio.timeout_at(deadline):
-                    await self._progress.wait()
+            await wait_for_event(self._progress, deadline)
         self._set_ready("")
         self._member.may_connect.set()
 

@@ -3,8 +3,11 @@
 import asyncio
 
 import pytest
+import uvloop
 
-from runtime.timeouts import wait_for
+from runtime.loopclock import loop_time
+from runtime.timeouts import wait_for, wait_for_event
+from tests.support.virtualtime import takes
 
 
 @pytest.mark.parametrize("turns", [0, 1])
@@ -29,3 +32,27 @@ async def test_the_result_or_the_end_of_the_time():
     assert await wait_for(asyncio.sleep(0, "here"), None) == "here"
     with pytest.raises(TimeoutError):
         await wait_for(asyncio.Event().wait(), -1)
+
+
+@pytest.mark.parametrize("deadline", [2, 2 + 0.5e-9])  # asyncio fires a timer up to a nanosecond early
+async def test_a_wait_for_an_event_does_not_end_before_the_deadline(virtual_time, deadline):
+    await wait_for_event(asyncio.Event(), deadline)
+    assert deadline <= loop_time() <= deadline + 0.001
+
+
+def test_a_wait_for_an_event_does_not_end_early_with_uvloop():
+    async def wait():
+        for _ in range(20):
+            deadline = loop_time() + 0.0004  # uvloop rounds this to no delay
+            await wait_for_event(asyncio.Event(), deadline)
+            assert loop_time() >= deadline
+
+    uvloop.run(wait())
+
+
+@pytest.mark.parametrize("deadline", [2, None])
+async def test_setting_the_event_ends_the_wait(virtual_time, deadline):
+    event = asyncio.Event()
+    asyncio.get_running_loop().call_later(1, event.set)
+    with takes(1):
+        await wait_for_event(event, deadline)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Callable
-from contextlib import suppress
 
 from agent.core.policies.stream import Expired, NodeUpdate
 from client.reflector import Handler, Reflector
@@ -19,6 +18,7 @@ from client.rest import RestClient
 from client.watch import WatchFrame
 from runtime import log
 from runtime.loopclock import loop_time
+from runtime.timeouts import wait_for_event
 
 logger = log.get(__name__)
 
@@ -79,9 +79,7 @@ class NodeSource:
             elif self._deadline is not None and loop_time() >= self._deadline:
                 await self._watch()
             else:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout_at(self._deadline):
-                        await self._changed.wait()
+                await wait_for_event(self._changed, self._deadline)
 
     async def _deliver(self, update: NodeUpdate) -> None:
         if update.complete:

@@ -17,7 +17,7 @@ from collections.abc import Callable
 
 from runtime import log
 from runtime.loopclock import loop_time
-from runtime.timeouts import wait_for
+from runtime.timeouts import wait_for, wait_for_event
 
 logger = log.get(__name__)
 
@@ -107,11 +107,7 @@ class PolicyReadiness:
                 return self._from_disk(pod_uid)
             if now >= deadline:
                 break
-            changed = self._changed
-            try:
-                await wait_for(changed.wait(), deadline - now)
-            except TimeoutError:
-                continue
+            await wait_for_event(self._changed, deadline)
         if not self._is_connected() and self._realized >= floor:
             return self._from_disk(pod_uid)
         return Readiness.TIMED_OUT

@@ -18,6 +18,7 @@ from agent.host.sockets import sender
 from agent.net.model import IPAddress
 from agent.net.neighbors import announcement, question
 from runtime import log
+from runtime.timeouts import wait_for_event
 
 logger = log.get(__name__)
 
@@ -75,9 +76,7 @@ class Announcer:
         try:
             while True:
                 next_one = min((due.at for due in self._due.values()), default=None)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout_at(next_one):
-                        await self._wake.wait()
+                await wait_for_event(self._wake, next_one)
                 self._wake.clear()
                 now = loop.time()
                 ready = {ip: due for ip, due in self._due.items() if due.at <= now}
