@@ -117,7 +117,7 @@ async def test_a_pod_cidr_without_room_for_a_gateway_is_named_and_skipped(
 ) -> None:
     async with following(NODE1, [node(2, "10.77.2.0/32"), node(3, "10.77.3.0/24")], tmp_path):
         assert routes(host) == {"10.77.3.0/24"}
-        assert "10.77.2.0/32 of Node n2" in caplog.text
+        assert "Node n2 gets no route, because its podCIDR 10.77.2.0/32 has no room" in caplog.text
 
 
 async def test_a_route_that_somebody_else_has_made_alike_stays_his(host: Namespace, tmp_path: Path) -> None:
