@@ -223,7 +223,15 @@ def test_a_stateful_set_with_a_pool_and_pods_with_two_interfaces(cluster: Cluste
 
         addresses = {pod: field(pod, ".status.podIP") for pod in ("db-0", "db-1")}
         assert len(set(addresses.values()) & {f"172.30.0.{host}" for host in range(200, 210)}) == 2
-        kubectl("delete", "pods", *addresses)
+        uids = [field(pod, ".metadata.uid") for pod in addresses]
+        # kubectl can wait forever if the StatefulSet reuses a name at once.
+        kubectl("delete", "--wait=false", "pods", *addresses)
+        wait_until(
+            lambda: set(uids) & set(kubectl("get", "pods", "-o", "jsonpath={..metadata.uid}").split()),
+            equals=set(),
+            timeout=300,
+            interval=1,
+        )
         for pod, address in addresses.items():
             assert field(pod, ".status.podIP") == address
             reaches(client, pod, address)
