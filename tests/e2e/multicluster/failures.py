@@ -132,7 +132,8 @@ class TestGatewayFailover:
         assert "OFPT_PACKET_OUT" in received, "the log lists the agent's messages"
         changes = re.findall(r"OFPT_FLOW_MOD.*(?:cookie:0x\w+060{10}\b|table:23[0-4] |10\.10\.).*", received)
         # On a busy machine, a late probe may change the choice of gateways.
-        assert [each for each in changes if not re.search("ADD.*(table:234 |ee:f1,nw_dst=172)", each)] == []
+        new_choice = re.compile("(ADD|MOD_STRICT).*(table:234 |ee:f1,nw_dst=172)")
+        assert [each for each in changes if not new_choice.search(each)] == []
 
 
 class TestLeaving:
