@@ -24,7 +24,7 @@ from tests.cluster.migration.antctl import (
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.support import periods
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.soak, pytest.mark.timeout(3600)]
 
 NODES = ["node-1", "node-2", "node-3"]
 START = [IMAGE, "--set=ovsDatapathType=netdev", *(f"--set={each}" for each in periods.ASSIGNMENTS)]
@@ -161,7 +161,6 @@ def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Pr
     assert_only_flannel_is_left(cluster)
 
 
-@pytest.mark.soak
 def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
     allow_evictions(cluster)
     probes.recreate_restarted()
@@ -172,7 +171,6 @@ def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, pro
     assert_only_flannel_is_left(cluster)
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(14400)
 def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
     allow_evictions(cluster)

@@ -32,7 +32,7 @@ from tests.cluster.migration.probes import POLICY, Probes
 from tests.docs.reader import Reader
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.soak, pytest.mark.timeout(3600)]
 
 EGRESS_IPS = {f"node-{number}": f"172.30.0.{100 + number}" for number in (1, 2, 3)}
 POOL_POD = """
@@ -262,7 +262,6 @@ def test_rollback_leaves_nothing_of_antrea_py(bed: Bed) -> None:
     bed.wait_until_restored()
 
 
-@pytest.mark.soak
 def test_commands_of_the_manual(bed: Bed) -> None:
     cluster = bed.cluster
     reader = Reader(cluster.directory / "reader", cluster.plane.admin, [], cluster.plane.machine.run)
@@ -272,7 +271,6 @@ def test_commands_of_the_manual(bed: Bed) -> None:
     bed.wait_until_restored()
 
 
-@pytest.mark.soak
 def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
     cluster, moved = bed.cluster, "node-1"
     migrate(cluster, IMAGE, UNCHECKED, f"--nodes={moved}")
@@ -291,7 +289,6 @@ def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
     bed.wait_until_restored()
 
 
-@pytest.mark.soak
 def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
     with bed.guarantees(*EGRESS_IPS):
         migrate_with_kills(bed.cluster, IMAGE, UNCHECKED)
@@ -300,7 +297,6 @@ def test_killed_at_each_step_it_resumes_in_both_directions(bed: Bed) -> None:
     bed.wait_until_restored()
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(14400)
 def test_killed_at_each_step_it_rolls_back(bed: Bed) -> None:
     for count in itertools.count(1):
