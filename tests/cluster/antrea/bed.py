@@ -10,6 +10,7 @@ from pathlib import Path
 
 import yaml
 
+from runtime import features
 from tests.cluster import programs
 from tests.cluster.antrea import flowvisibility, standins
 from tests.cluster.cluster import Cluster, running
@@ -18,10 +19,8 @@ from tests.cluster.suite import SuiteError
 from tests.kubernetes import binaries
 
 HERE = Path(__file__).parent
-GATES = (
-    "EgressTrafficShaping", "FlowExporter", "L7NetworkPolicy", "LoadBalancerModeDSR", "NodeNetworkPolicy",
-    "SupportBundleCollection",
-)  # fmt: skip
+# Every feature gate is on for the whole run.
+GATES = tuple(name for name, gate in features.GATES.items() if not gate.default)
 # The suite's flow tests assume these settings of the agent.
 FLOW_SETTINGS = {
     "flowExporter": {
