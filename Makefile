@@ -132,7 +132,7 @@ soak: test-tools
 kernel-soak: setup
 	$(PYTEST) tests/kernel -m soak $(PYTEST_ARGS)
 
-# Random faults and churn in a lab; see docs/chaos.md: make chaos SEED=7 MINUTES=10
+# Random faults and churn in a lab; see docs/reference/chaos.md: make chaos SEED=7 MINUTES=10
 chaos:
 	@tools/setup --bgp --chaos
 	$(PY) -m tests.chaos --seed $(or $(SEED),1) --minutes $(or $(MINUTES),60) $(CHAOS_ARGS)

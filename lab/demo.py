@@ -198,7 +198,7 @@ def _suggest(kept: Lab | None) -> None:
     ]
     for line in lines:
         out.print(f"  {line}", highlight=False, markup=False, soft_wrap=True)
-    detail("docs/policies.md has policies to try; docs/README.md is the manual")
+    detail("docs/tasks/policies.md has policies to try; docs/README.md is the manual")
 
 
 def _free_name() -> str:

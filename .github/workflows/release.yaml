@@ -1,4 +1,4 @@
-# Publishes a release from a tag. docs/releasing.md lists the repository settings that it reads.
+# Publishes a release from a tag. docs/reference/releasing.md lists the repository settings that it reads.
 name: Release
 
 on:

@@ -1,6 +1,6 @@
 """Section ``namespaceLimits`` of antrea-agent.conf: how much of a node one Namespace may use.
 
-Each resource has a row in docs/limits.md, and reports its use with ``SHARED_RESOURCES.track``.
+Each resource has a row in docs/reference/limits.md, and reports its use with ``SHARED_RESOURCES.track``.
 """
 
 from __future__ import annotations

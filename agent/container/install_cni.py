@@ -33,7 +33,8 @@ PROGRAM = "antrea-cni.pyc"  # in the bundle: the plugin proper
 _DIGESTS = "installed.json"  # in the bundle: the standard plugins that images installed
 _REMEDIES: dict[int | None, str] = {
     errno.ENOSPC: ". Free some space on the Node.",
-    errno.EROFS: ". The CNI directories must be writable on every Node (docs/install.md#cni-directories).",
+    errno.EROFS: ". The CNI directories must be writable on every Node "
+    "(docs/get-started/install.md#cni-directories).",
 }
 
 

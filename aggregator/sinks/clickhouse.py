@@ -51,7 +51,9 @@ class ClickHouseSink(BatchingSink):
             if name in FIELDS and default not in ("MATERIALIZED", "ALIAS")
         }
         if not self._columns:
-            raise Unavailable(f"the table {self._table} has no column of a flow record: see docs/flows.md")
+            raise Unavailable(
+                f"the table {self._table} has no column of a flow record: see docs/tasks/flows.md"
+            )
         self._checked = time.monotonic()
         missing = [name for name in CLICKHOUSE if name not in self._columns]
         if missing and missing != self._missing:

@@ -22,7 +22,7 @@ TYPES = {
     "BaselineAdminNetworkPolicy": "BANP",
     "K8sClusterNetworkPolicy": "K8sCNP",
 }
-# As docs/external-nodes.md installs it. An external node's agent does not publish its address.
+# As docs/tasks/external-nodes.md installs it. An external node's agent does not publish its address.
 ON_MACHINE = "POD_NAME=antrea-agent ANTREA_RUN_DIR=/var/lib/antrea /opt/antrea/bin/antctl"
 _COUNTS = re.compile(r"(?:^|\s)table=\w*Metric\b")  # the flow's own table, not that of a ct action
 _PACKETS = re.compile(r"\bn_packets=(\d+)")

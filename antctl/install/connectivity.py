@@ -117,7 +117,7 @@ def check_addresses(node: Object, pod: Object) -> None:
         if not any(ip_address(address) in ip_network(cidr, strict=False) for cidr in cidrs):
             raise CommandError(
                 f"a Pod on {name_of(node)} got the address {address}, which is outside the Node's Pod CIDR, "
-                "so another CNI plugin started it. Remove that plugin (docs/migrate.md)"
+                "so another CNI plugin started it. Remove that plugin (docs/get-started/migrate.md)"
             )
 
 
@@ -155,7 +155,7 @@ def _connect(
         if broken:
             raise CommandError(
                 f"a Pod on {node} cannot reach {' or '.join(broken)}. Check kube-proxy, and the firewalls "
-                "on and between the Nodes (docs/install.md#firewall-ports)"
+                "on and between the Nodes (docs/get-started/install.md#firewall-ports)"
             )
         if denied and not unchecked:
             unchecked = (

@@ -31,7 +31,7 @@ def read(kube: Kube) -> Existing:
     if is_upstream_image(image(found)):
         raise CommandError(
             f"the cluster runs upstream Antrea ({image(found)}): to replace it, run antctl migrate "
-            "(docs/migrate.md)"
+            "(docs/get-started/migrate.md)"
         )
     for obj in found.values():
         reject_helm_release(kube, obj)
@@ -55,7 +55,7 @@ def reject_helm_release(kube: Kube, obj: Object) -> None:
     if release and kube.items(records, labelSelector=f"owner=helm,name={release}", limit="1"):
         raise CommandError(
             f"{name_of(obj)} belongs to the Helm release {release} in {namespace}: "
-            "use helm upgrade or helm uninstall (docs/helm.md)"
+            "use helm upgrade or helm uninstall (docs/get-started/helm.md)"
         )
 
 

@@ -187,7 +187,7 @@ def api_services(kube: Kube) -> Component:
             service = "{namespace}/{name}".format(**found[name]["spec"]["service"])
             remedy = (
                 f"Check that the Service {service} has ready Pods, and that no firewall blocks "
-                "kube-apiserver (docs/install.md#firewall-ports)."
+                "kube-apiserver (docs/get-started/install.md#firewall-ports)."
             )
             problems.append(Problem(name, available.get("message") or "it is not available", remedy))
     return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
@@ -230,7 +230,7 @@ def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
             subject = f"{source['type']} {_qualified_name(source)}"
         if state["failures"]:
             problems[uid] = Problem(
-                subject, "; ".join(state["failures"]), "Correct the policy (docs/limits.md)."
+                subject, "; ".join(state["failures"]), "Correct the policy (docs/reference/limits.md)."
             )
         else:
             reason = f"not yet realized on {', '.join(state['pendingNodes'])}"

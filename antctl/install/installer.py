@@ -172,7 +172,7 @@ def check_image(image: str) -> str:
     """Return the image's name. Raises CommandError if it is empty or invalid."""
     if not image:
         raise CommandError(
-            "--image is required for a new installation; docs/install.md shows how to build one"
+            "--image is required for a new installation; docs/get-started/install.md shows how to build one"
         )
     if not _IMAGE.fullmatch(image) or "://" in image:
         raise CommandError(f"--image: {image[:100]!r} is not an image name: write REGISTRY/NAME:TAG")
@@ -223,7 +223,8 @@ def _check_and_choose(
     if (options.dry_run or options.no_wait) and not settings.userspace and handover.remaining(kube):
         raise CommandError(
             "to leave the userspace datapath, antctl must stop each Node's antrea-ovs Pod when its agent is "
-            "replaced. Omit --no-wait and --dry-run, or follow docs/upgrade.md#leave-the-userspace-datapath."
+            "replaced. Omit --no-wait and --dry-run, "
+            "or follow docs/operations/upgrade.md#leave-the-userspace-datapath."
         )
     if options.dry_run or options.skip_node_checks:
         progress("Not checking the image, or the Nodes' CNI directories, kernels, ports and kube-proxy.")

@@ -21,7 +21,9 @@ PREVIOUS = "antrea-agent-previous"  # the name of upstream's DaemonSet, role and
 # An annotation of an ExternalIPPool: the requirement that antctl has added to its node selector.
 POOL_REQUIREMENT = "antrea.io/migration-requirement"
 LOST = f"its ConfigMap {NAME} is gone or outdated"
-RESTORE = "Restore the ConfigMap from a backup, or undo that and migrate by hand (docs/migrate.md)."
+RESTORE = (
+    "Restore the ConfigMap from a backup, or undo that and migrate by hand (docs/get-started/migrate.md)."
+)
 _STATE, _SAVED = "state.json", "saved.json.gz"
 
 

@@ -133,7 +133,7 @@ class Uninstaller:
             raise CommandError(
                 f"antrea-py is removed, but the cleanup failed on {abbreviate(list(errors))}: "
                 f"{next(iter(errors.values()))}. Run antctl uninstall --image {self._image} again, "
-                "or clean up by hand (docs/uninstall.md)."
+                "or clean up by hand (docs/operations/uninstall.md)."
             )
         kube.delete(CONFIG)
         kube.delete(RECORD)

@@ -92,7 +92,9 @@ def _antrea(kube: Kube, agent: Object) -> Record | None:
         )
     saved = upstream.save(kube)
     if missing := [path for path in (CONFIG, CONTROLLER, *upstream.ROLES) if path not in saved]:
-        raise CommandError(f"upstream's installation has no {missing[0]}: migrate by hand (docs/migrate.md)")
+        raise CommandError(
+            f"upstream's installation has no {missing[0]}: migrate by hand (docs/get-started/migrate.md)"
+        )
     kept = [path for path in CREATED_BY_CONTROLLER if kube.get(path)]
     return Record(method="upstream", plugin=f"upstream Antrea {release[0]}", saved=saved, kept=kept)
 

@@ -225,7 +225,7 @@ def _check_policy_flag(choice: str, record: Record, is_new: bool) -> None:
     if choice and not is_new and (choice == "stage") != record.stages_policies:
         raise CommandError(
             "--network-policies cannot change the first run's answer: annotate the policies instead "
-            "(docs/staged-policies.md)"
+            "(docs/tasks/staged-policies.md)"
         )
 
 

@@ -48,7 +48,8 @@ def describe_ignored(kube: Kube, plan: Plan) -> None:
 def stage(kube: Kube, progress: Progress) -> None:
     if enforced := _enforced(kube):
         progress(
-            f"Staging {len(enforced)} NetworkPolicies; docs/staged-policies.md shows how to enforce them"
+            f"Staging {len(enforced)} NetworkPolicies; "
+            "docs/tasks/staged-policies.md shows how to enforce them"
         )
     for policy in enforced:
         _annotate(kube, policy, {ANNOTATION: AUDIT, _STAGED_BY: "antctl-migrate"})
@@ -59,7 +60,8 @@ def reminder(kube: Kube) -> str:
     found = kube.items(NETWORK_POLICIES.path())
     if staged := [each for each in found if annotation(each, _STAGED_BY) and annotation(each, ANNOTATION)]:
         return (
-            f"These NetworkPolicies are staged, and close nothing until you enforce them (docs/migrate.md): "
+            "These NetworkPolicies are staged, and close nothing until you enforce them "
+            "(docs/get-started/migrate.md): "
             f"{abbreviate(list(map(objects.qualified, staged)))}.\n"
         )
     return ""

@@ -30,7 +30,7 @@ class Replacement(Method):
         if without_cidr and not settings.allocates_pod_cidrs:
             plan.obstacles.append(
                 f"These Nodes have no Pod CIDR: {abbreviate(without_cidr)}. Run kube-controller-manager with "
-                "--allocate-node-cidrs and --cluster-cidr, or use NodeIPAM (docs/node-ipam.md)."
+                "--allocate-node-cidrs and --cluster-cidr, or use NodeIPAM (docs/tasks/node-ipam.md)."
             )
         known = {*self.record.saved, AGENT}
         others = [

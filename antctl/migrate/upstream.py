@@ -87,7 +87,7 @@ class Upstream(Method):
             )
         if not self.record.installed:
             upstream_features.describe_installation(self.kube, self._saved, self.nodes, plan)
-        plan.notes.append("Some policies and settings act differently: read docs/compatibility.md.")
+        plan.notes.append("Some policies and settings act differently: read docs/reference/compatibility.md.")
         plan.notes.append(
             "antrea-py's tests run this migration against a stand-in for upstream's agent, which uses "
             "flows and host rules recorded from v2.7.0. Move one Node first, with --nodes."
@@ -103,7 +103,7 @@ class Upstream(Method):
             self.kube, self._saved, self.own_crds(), self.commands.settings(), plan
         )
         if AGGREGATOR in self.installed():
-            plan.obstacles.append("Remove antrea-py's flow aggregator (docs/uninstall.md).")
+            plan.obstacles.append("Remove antrea-py's flow aggregator (docs/operations/uninstall.md).")
         if nodes and (problems := health.controllers(self.kube).problems):
             plan.obstacles.append(
                 f"Upstream's agents need a controller to start, but {problems[0].subject} is not ready: "

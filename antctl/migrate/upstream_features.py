@@ -26,7 +26,7 @@ from apis.kubernetes.enforcement import ANNOTATION, AUDIT
 from client import resources
 
 _NETWORKS = "k8s.v1.cni.cncf.io/networks"
-_BY_HAND = "migrate by hand in a maintenance window (docs/migrate.md#migrate-by-hand)"
+_BY_HAND = "migrate by hand in a maintenance window (docs/get-started/migrate.md#migrate-by-hand)"
 _POLICIES = (resources.CLUSTER_POLICIES, resources.POLICIES)
 _BY_SETTING = {
     "enableBridgingMode": "Bridging: a Node's own traffic pauses while its uplink is reconnected.",
@@ -39,7 +39,8 @@ _BY_SETTING = {
 _BY_OBJECT = {
     resources.BGP_POLICIES: "BGP: a Node's sessions restart, so routers may withdraw its routes meanwhile.",
     resources.TRAFFIC_CONTROLS: "TrafficControl: a Node's mirroring and redirection pause.",
-    resources.EXTERNAL_NODES: "ExternalNodes keep their agents, which need a role (docs/node-identity.md).",
+    resources.EXTERNAL_NODES: "ExternalNodes keep their agents, which need a role "
+    "(docs/operations/node-identity.md).",
 }
 
 

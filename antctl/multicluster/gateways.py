@@ -116,7 +116,7 @@ def _diagnose(peer: Peer, imported: Object) -> tuple[str, str] | None:
     """Return a reason and a remedy, or None."""
     if peer.path == names.REFUSED:
         reason = condition(imported, "Accepted").get("message", "it is refused")
-        return reason, "Make the clusters meet the requirements in docs/multicluster.md."
+        return reason, "Make the clusters meet the requirements in docs/tasks/multicluster.md."
     failed = [
         f"{p.gateway_ip} from {name}" for name, each in peer.probes.items() for p in each if not p.reachable
     ]

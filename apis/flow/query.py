@@ -99,7 +99,7 @@ def unserved(status: int, message: str) -> str:
     if status == 404:
         return (
             "no flow aggregator is installed in this cluster, so no flows are kept: "
-            "docs/flows.md says how to install one (in a lab: antrea-lab up --flows)"
+            "docs/tasks/flows.md says how to install one (in a lab: antrea-lab up --flows)"
         )
     if status == 403:
         return f"{message}: with rights in one Namespace only, name it (--namespace)"

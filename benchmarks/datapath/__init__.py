@@ -1,1 +1,1 @@
-"""The cost of a packet, compared with a Linux bridge. See docs/performance-datapath.md."""
+"""The cost of a packet, compared with a Linux bridge. See docs/reference/performance-datapath.md."""

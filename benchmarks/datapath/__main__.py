@@ -1,6 +1,6 @@
 """Measure the cost of a packet: ``python -m benchmarks.datapath`` (root, ``tools/setup --kernel``).
 
-docs/performance-datapath.md explains the rows and columns.
+docs/reference/performance-datapath.md explains the rows and columns.
 """
 
 from __future__ import annotations

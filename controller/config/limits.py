@@ -1,6 +1,6 @@
 """Section ``namespaceLimits`` of antrea-controller.conf: how much one Namespace may create.
 
-Each resource has a row in docs/limits.md, and reports its use with ``SHARED_RESOURCES.track``.
+Each resource has a row in docs/reference/limits.md, and reports its use with ``SHARED_RESOURCES.track``.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 # Limits each write that the agents' roles permit to the Node in the agent's token, and to the fields that agents set.
 # kube-apiserver evaluates this itself, so it holds while no controller runs. It needs Kubernetes 1.30; see
-# docs/node-identity.md for older versions.
+# docs/operations/node-identity.md for older versions.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: {name: antrea-agent-own-node, labels: {app: antrea}}

@@ -8,21 +8,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Policies in the phase {{ $labels.phase }}: {{ $value }}."
-          runbook_url: docs/alerts.md#antreapoliciesnotrealized
+          runbook_url: docs/operations/alerts.md#antreapoliciesnotrealized
       - alert: AntreaAgentDisconnected
         expr: antrea_agent_controller_connected == 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "The agent {{ $labels.instance }} has no controller."
-          runbook_url: docs/alerts.md#antreaagentdisconnected
+          runbook_url: docs/operations/alerts.md#antreaagentdisconnected
       - alert: AntreaControllerAbsent
         expr: absent(antrea_controller_flushes_total)
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "Prometheus has no metrics from any controller."
-          runbook_url: docs/alerts.md#antreacontrollerabsent
+          runbook_url: docs/operations/alerts.md#antreacontrollerabsent
       - alert: AntreaCertificateExpiring
         expr: |-
           (
@@ -34,14 +34,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in less than 14 days."
-          runbook_url: docs/alerts.md#antreacertificateexpiring
+          runbook_url: docs/operations/alerts.md#antreacertificateexpiring
       - alert: AntreaExternalIPPoolNearlyFull
         expr: max without (instance, pod) (antrea_controller_external_ip_pool_used / antrea_controller_external_ip_pool_capacity) >= 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The ExternalIPPool {{ $labels.pool }} is {{ $value | humanizePercentage }} full."
-          runbook_url: docs/alerts.md#antreaexternalippoolnearlyfull
+          runbook_url: docs/operations/alerts.md#antreaexternalippoolnearlyfull
       - alert: AntreaIPPoolNearlyFull
         expr: >-
           max without (instance, pod) (
@@ -52,20 +52,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The IPPool {{ $labels.ippool }} is {{ $value | humanizePercentage }} full."
-          runbook_url: docs/alerts.md#antreaippoolnearlyfull
+          runbook_url: docs/operations/alerts.md#antreaippoolnearlyfull
       - alert: AntreaPodCIDRNearlyFull
         expr: antrea_agent_pod_cidr_used / antrea_agent_pod_cidr_capacity >= 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The Pod CIDR {{ $labels.pool }} is {{ $value | humanizePercentage }} full."
-          runbook_url: docs/alerts.md#antreapodcidrnearlyfull
+          runbook_url: docs/operations/alerts.md#antreapodcidrnearlyfull
       - alert: AntreaFlowRecordsDropped
         expr: rate(antrea_agent_flow_export_dropped_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The agent {{ $labels.instance }} drops flow records ({{ $labels.reason }})."
-          runbook_url: docs/alerts.md#antreaflowrecordsdropped
+          runbook_url: docs/operations/alerts.md#antreaflowrecordsdropped
       - alert: AntreaAggregatorRecordsDropped
         expr: |-
           rate(antrea_flow_aggregator_sink_records_dropped_total[5m]) > 0
@@ -73,4 +73,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The flow aggregator drops records ({{ or $labels.sink $labels.kind }})."
-          runbook_url: docs/alerts.md#antreaaggregatorrecordsdropped
+          runbook_url: docs/operations/alerts.md#antreaaggregatorrecordsdropped

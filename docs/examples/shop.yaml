@@ -1,4 +1,4 @@
-# The Pods of docs/policies.md, for a lab only: there a Pod answers on the ports that it declares.
+# The Pods of docs/tasks/policies.md, for a lab only: there a Pod answers on the ports that it declares.
 apiVersion: v1
 kind: Namespace
 metadata: {name: shop}

@@ -25,7 +25,7 @@ def test_empty_values_are_the_defaults_as_in_upstreams_files(tmp_path: Path) -> 
 
 
 def test_the_manuals_examples_load_and_its_reference_has_the_defaults(tmp_path: Path) -> None:
-    page = (ROOT / "docs" / "flow-aggregator.md").read_text()
+    page = (ROOT / "docs" / "tasks/flow-aggregator.md").read_text()
     blocks = re.findall(r"```yaml\n(# flow-aggregator.conf.*?)```", page, re.DOTALL)
     assert [load(tmp_path, block) for block in blocks][-1] == config.AggregatorConfig()
 

@@ -127,7 +127,7 @@ def test_accepted_cipher_suites_are_those_of_openssl() -> None:
 
 
 def test_every_key_without_effect_is_listed_as_unsupported() -> None:
-    page = (ROOT / "docs" / "compatibility.md").read_text()
+    page = (ROOT / "docs" / "reference/compatibility.md").read_text()
     inert = {path.rpartition(".")[2] for keys in KEYS.values() for path, key in keys.items() if key.inert}
     assert inert
     assert [name for name in inert if f"`{name}`" not in page] == []

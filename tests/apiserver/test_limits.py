@@ -251,7 +251,7 @@ async def test_an_address_that_is_taken_is_told_in_a_sentence() -> None:
 
 
 def test_the_limits_are_those_that_are_promised() -> None:
-    """docs/compatibility-api.md, "API server limits"."""
+    """docs/reference/compatibility-api.md, "API server limits"."""
     assert asdict(Limits()) == {
         "handshake_seconds": 10,
         "head_seconds": 10,

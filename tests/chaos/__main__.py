@@ -1,4 +1,7 @@
-"""Run a lab under random faults and churn. Exits with 1 if a guarantee was violated. See docs/chaos.md."""
+"""Run a lab under random faults and churn. Exits with 1 if a guarantee was violated.
+
+See docs/reference/chaos.md.
+"""
 
 from __future__ import annotations
 

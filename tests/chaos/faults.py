@@ -112,7 +112,7 @@ async def _evict(node: str, client: RestClient) -> bool:
 
 
 def _disable_new_features(cluster: Cluster, fault: Fault, repairs: ExitStack) -> None:
-    """Restart an agent without the features that the release lacks, as docs/upgrade.md requires."""
+    """Restart an agent without the features that the release lacks (docs/operations/upgrade.md)."""
     path = cluster.lab.directory.node(fault.host).agent_config
     text = path.read_text()
     repairs.callback(write_atomically, path, text)

@@ -11,7 +11,7 @@ from tests.chaos.__main__ import main
 from tests.chaos.schedule import LONG_LIVED, TARGETS, Episode, Fault, can_overlap, episodes
 from tests.chaos.verdicts import expected_restarts
 
-PAGE = (Path(__file__).parents[2] / "docs" / "chaos.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs" / "reference/chaos.md").read_text()
 
 
 def first(count: int, seed: int = 1) -> list[Episode]:

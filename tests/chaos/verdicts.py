@@ -1,4 +1,4 @@
-"""Decide which observations are violations. docs/chaos.md lists the same exceptions."""
+"""Decide which observations are violations. docs/reference/chaos.md lists the same exceptions."""
 
 from __future__ import annotations
 

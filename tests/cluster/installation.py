@@ -1,4 +1,4 @@
-"""Install the project with antctl from a wheel, and follow docs/helm.md afterwards."""
+"""Install the project with antctl from a wheel, and follow docs/get-started/helm.md afterwards."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if not variant.KUBE_PROXY:
 
 
 def follow(heading: str, plane: ControlPlane, directory: Path, **values: Any) -> str:
-    """A section of docs/helm.md, with more values; what it prints."""
+    """A section of docs/get-started/helm.md, with more values; what it prints."""
     directory.mkdir(exist_ok=True)
     return plane.machine.shell(helm.script(heading, directory, plane.admin, VALUES | values))
 
@@ -50,7 +50,7 @@ def install(
     settings: Sequence[str] = (),
 ) -> None:
     """Over when all of it is ready, the cluster's DNS as well."""
-    arguments = code("install.md", "Install with antctl")[0].split()[1:]
+    arguments = code("get-started/install.md", "Install with antctl")[0].split()[1:]
     arguments += [f"--set=featureGates.{name}={str(on).lower()}" for name, on in gates.items()]
     arguments += [f"--set={setting}" for setting in settings]
     if has_datapath():  # the tests need the userspace datapath, which antctl would not choose here

@@ -16,7 +16,7 @@ from tests.cluster.cluster import Cluster
 
 HOURS = 6
 PART = 4  # cases, at most, that one process of the suite judges: it takes a second to start
-# What cannot pass here, whatever the project does; docs/conformance.md says why.
+# What cannot pass here, whatever the project does; docs/reference/conformance.md says why.
 IMPOSSIBLE = "|".join(
     (
         r"\[Disruptive\]", "SCTPConnectivity", "Internet connection", "nameserver Forward", "evicted pods",

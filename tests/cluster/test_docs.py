@@ -40,7 +40,7 @@ def reader(cluster: Cluster) -> Reader:
     own = cluster.directory.resolve() / "reader/my-cluster"
     own.mkdir(parents=True)
     base = os.path.relpath(ROOT / "deploy/overlays/userspace-datapath", own)
-    [overlay] = code("install.md", "Apply the manifests", "yaml")
+    [overlay] = code("get-started/install.md", "Apply the manifests", "yaml")
     (own / "kustomization.yaml").write_text(overlay.replace("../antrea-py/deploy", base))
     return Reader(own.with_name("antrea-py"), cluster.plane.admin, [kubectl], cluster.plane.machine.run)
 
@@ -48,29 +48,31 @@ def reader(cluster: Cluster) -> Reader:
 def test_install(reader: Reader) -> None:
     """tests/kubernetes installs with this overlay, and test_install.py checks the installation."""
     reader.follow(
-        "install.md", {"check installation": SKIP, **DRY_APPLY}, only=["Apply the manifests", "Check health"]
+        "get-started/install.md",
+        {"check installation": SKIP, **DRY_APPLY},
+        only=["Apply the manifests", "Check health"],
     )
 
 
 def test_troubleshooting(reader: Reader) -> None:
-    assert "pod-to-pod-internode-connectivity passed" in reader.follow("troubleshoot-node.md")
+    assert "pod-to-pod-internode-connectivity passed" in reader.follow("operations/troubleshoot-node.md")
     assert any("node-1" in path.name for path in (reader.directory / "bundles").glob("*.tar.gz"))
 
 
 def test_support_bundles(reader: Reader) -> None:
     """tests/agent/supportbundles follows the collection, with a file server."""
-    reader.follow("supportbundles.md", {"create secret": DRY, "monday": SKIP})
+    reader.follow("operations/supportbundles.md", {"create secret": DRY, "monday": SKIP})
     assert any("node-2" in path.name for path in (reader.directory / "bundles").glob("*.tar.gz"))
 
 
 def test_monitoring(reader: Reader) -> None:
     try:
         printed = reader.follow(
-            "monitoring.md", {"antctl proxy": "{} >>proxies.log 2>&1 & echo $! >>proxies"}
+            "operations/monitoring.md", {"antctl proxy": "{} >>proxies.log 2>&1 & echo $! >>proxies"}
         )
     finally:
         reader.run("cat proxies.log; kill $(cat proxies)")
-    named = re.findall(r"`(antrea_\w+)`", (DOCS / "monitoring.md").read_text())
+    named = re.findall(r"`(antrea_\w+)`", (DOCS / "operations/monitoring.md").read_text())
     gated_off = "flow_export|flow_aggregator|node_latency"  # in this cluster
     named = [name for name in named if not re.search(gated_off, name)]
     assert [name for name in named if f"# TYPE {name} " not in printed] == []
@@ -81,7 +83,7 @@ def test_upgrade(reader: Reader) -> None:
     reader.run("sed -i 's/newTag: [^}]*/newTag: next/' ../my-cluster/kustomization.yaml")
     diff = AGENTS + "  # exits with 1 and prints: image: registry.example/antrea-py:next"
     reader.follow(
-        "upgrade.md",
+        "operations/upgrade.md",
         {"antctl install": "{} --dry-run", "kubectl drain": DRY, "kubectl diff": diff, **DRY_APPLY},
     )
     saved = yaml.safe_load((reader.directory.parent / "antrea-resources.yaml").read_text())
@@ -92,11 +94,11 @@ def test_migration(reader: Reader) -> None:
     """The tests in migration/ follow the rest of the page."""
     reader.run(KUBE_PROXY)
     instead = {"rollout restart": SKIP, "apply -k": SKIP, "delete validating": DRY, "delete deployment": DRY}
-    reader.follow("migrate.md", instead, only=["Migrate by hand", "Replace kube-proxy"])
+    reader.follow("get-started/migrate.md", instead, only=["Migrate by hand", "Replace kube-proxy"])
     assert "kube-proxy" not in reader.run("kubectl -n kube-system get daemonsets,configmaps")
 
 
 def test_encryption(reader: Reader) -> None:
     """tests/kernel encrypts."""
     instead = {"create secret": DRY, "check installation": SKIP, **DRY_APPLY}
-    reader.follow("encryption.md", instead | {"rollout restart": SKIP, "antrea-lab up": SKIP})
+    reader.follow("tasks/encryption.md", instead | {"rollout restart": SKIP, "antrea-lab up": SKIP})

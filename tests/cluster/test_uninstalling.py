@@ -271,7 +271,7 @@ def test_status_reports_a_stopped_agent(cluster: Cluster) -> None:
 def test_uninstall_leaves_only_the_policies(cluster: Cluster) -> None:
     cluster.kubectl("apply", "-f", "-", input=POLICY)
     assert all("antrea-gw0" in node.machine.shell(NODE_STATE) for node in cluster.nodes)
-    [command] = code("uninstall.md", "Uninstall with antctl")
+    [command] = code("operations/uninstall.md", "Uninstall with antctl")
     print(cluster.antctl(*command.split()[1:], input="y\n").stderr)
     assert [node.machine.shell(NODE_STATE) for node in cluster.nodes] == ["", ""]
     cluster.kubectl("get", "clusternetworkpolicies.crd.antrea.io/mine")

@@ -1,4 +1,4 @@
-# What can be combined. After an edit, run `make generate` to update docs/combinations.md.
+# What can be combined. After an edit, run `make generate` to update docs/concepts/combinations.md.
 
 # Each feature has a packet check of the same name in checks.py.
 #   settings  its part of antrea-agent.conf
@@ -7,7 +7,7 @@
 features:
   policies:
     title: Network policies
-    page: policies.md
+    page: ../tasks/policies.md
     gates: [AntreaPolicy]
     objects: |
       apiVersion: networking.k8s.io/v1
@@ -26,7 +26,7 @@ features:
         ingress: [{action: Reject, ports: [{protocol: TCP, port: 82}]}]
   domain_names:
     title: Domain name rules
-    page: policies.md
+    page: ../tasks/policies.md
     objects: |
       apiVersion: crd.antrea.io/v1beta1
       kind: NetworkPolicy
@@ -37,7 +37,7 @@ features:
         egress: [{action: Reject, to: [{fqdn: "*.test"}], ports: [{protocol: TCP, port: 90}]}]
   layer7:
     title: Layer 7 rules
-    page: layer7.md
+    page: ../tasks/layer7.md
     gates: [L7NetworkPolicy]
     objects: |
       apiVersion: crd.antrea.io/v1beta1
@@ -49,7 +49,7 @@ features:
         ingress: [{action: Allow, ports: [{protocol: TCP, port: 80}], l7Protocols: [{http: {path: /public}}]}]
   node_policies:
     title: Policies for Nodes
-    page: node-policies.md
+    page: ../tasks/node-policies.md
     gates: [NodeNetworkPolicy]
     objects: |
       apiVersion: crd.antrea.io/v1beta1
@@ -61,7 +61,7 @@ features:
         ingress: [{action: Drop, ports: [{protocol: TCP, port: 80, endPort: 90}]}]
   services:
     title: ClusterIP Services
-    page: services.md
+    page: ../tasks/services.md
     gates: [AntreaProxy]
     objects: |
       apiVersion: v1
@@ -70,7 +70,7 @@ features:
       spec: {$service}
   proxy_all:
     title: NodePorts with `proxyAll`
-    page: services.md
+    page: ../tasks/services.md
     settings: {antreaProxy: {proxyAll: true}}
     objects: |
       apiVersion: v1
@@ -79,7 +79,7 @@ features:
       spec: {$service, type: NodePort}
   direct_return:
     title: Direct server return
-    page: services.md
+    page: ../tasks/services.md
     gates: [LoadBalancerModeDSR]
     settings: {antreaProxy: {defaultLoadBalancerMode: dsr}}
     ipv4Only: true
@@ -90,7 +90,7 @@ features:
       spec: {$service, externalIPs: [198.19.0.1]}
   load_balancer_ips:
     title: LoadBalancer addresses
-    page: egress.md#loadbalancer-service-addresses
+    page: ../tasks/egress.md#loadbalancer-service-addresses
     gates: [ServiceExternalIP]
     objects: |
       apiVersion: crd.antrea.io/v1beta1
@@ -108,7 +108,7 @@ features:
       spec: {$service, type: LoadBalancer}
   node_port_local:
     title: NodePortLocal
-    page: nodeportlocal.md
+    page: ../tasks/nodeportlocal.md
     gates: [NodePortLocal]
     settings: {nodePortLocal: {enable: true}}
     objects: |
@@ -118,7 +118,7 @@ features:
       spec: {$service}
   egress:
     title: Egress
-    page: egress.md
+    page: ../tasks/egress.md
     gates: [Egress]
     objects: |
       apiVersion: crd.antrea.io/v1beta1
@@ -136,7 +136,7 @@ features:
         externalIPPool: egress-$version
   bgp:
     title: BGP
-    page: bgp.md
+    page: ../tasks/bgp.md
     gates: [BGPPolicy]
     objects: |
       apiVersion: crd.antrea.io/v1alpha1
@@ -154,13 +154,13 @@ features:
       spec: {$service, externalIPs: ["$advertised_ip"]}
   multicast:
     title: Multicast
-    page: multicast.md
+    page: ../tasks/multicast.md
     gates: [Multicast]
     settings: {multicast: {enable: true}}
     ipv4Only: true
   mirroring:
     title: Traffic mirroring
-    page: traffic-control.md
+    page: ../tasks/traffic-control.md
     gates: [TrafficControl]
     objects: |
       apiVersion: crd.antrea.io/v1alpha2
@@ -173,7 +173,7 @@ features:
         targetPort: {ovsInternal: {name: mirror0}}
   secondary_networks:
     title: Secondary networks
-    page: secondary-networks.md
+    page: ../tasks/secondary-networks.md
     gates: [SecondaryNetwork, AntreaIPAM, AntreaNodeConfig]
     podAnnotations: {k8s.v1.cni.cncf.io/networks: $networks}
     objects: |
@@ -198,26 +198,26 @@ features:
         config: '{"type": "antrea", "networkType": "vlan", "ipam": {"type": "antrea", "ippools": ["vlan-$version"]}}'
   traceflow:
     title: Traceflow
-    page: traceflow.md
+    page: ../tasks/traceflow.md
     gates: [Traceflow]
   packet_capture:
     title: Packet capture
-    page: packetcapture.md
+    page: ../tasks/packetcapture.md
     gates: [PacketCapture]
   flow_export:
     title: Flow export
-    page: flow-export.md
+    page: ../tasks/flow-export.md
     gates: [FlowExporter]
     settings:
       flowExporter: {enable: true, flowCollectorAddr: "172.30.0.1:4739:tcp", flowPollInterval: 1s, activeFlowExportTimeout: 1s}
   http_export:
     title: HTTP flow export
-    page: flow-export.md#export-http-requests-l7flowexporter
+    page: ../tasks/flow-export.md#export-http-requests-l7flowexporter
     gates: [L7FlowExporter]
     podAnnotations: {visibility.antrea.io/l7-export: both}
   node_latency:
     title: Node latency
-    page: node-latency.md
+    page: ../tasks/node-latency.md
     gates: [NodeLatencyMonitor]
     objects: |
       apiVersion: crd.antrea.io/v1alpha1
@@ -226,7 +226,7 @@ features:
       spec: {pingIntervalSeconds: 2}
   bridging:
     title: Bridging mode
-    page: ip-pools.md
+    page: ../tasks/ip-pools.md
     gates: [AntreaIPAM]
     settings: {enableBridgingMode: true, trafficEncapMode: noEncap, noSNAT: true}
     optIn: true
@@ -241,7 +241,7 @@ features:
         subnetInfo: {gateway: $pool_gateway, prefixLength: $pool_length}
   multicluster:
     title: Multi-cluster
-    page: multicluster.md
+    page: ../tasks/multicluster.md
     gates: [Multicluster]
     settings: {multicluster: {enableGateway: true, enableStretchedNetworkPolicy: true}}
     optIn: true
@@ -263,12 +263,12 @@ features:
             ports: [{protocol: TCP, port: 83}]
   ipsec:
     title: IPsec
-    page: encryption.md
+    page: ../tasks/encryption.md
     settings: {trafficEncryptionMode: ipsec}
     optIn: true
   wireguard:
     title: WireGuard
-    page: encryption.md
+    page: ../tasks/encryption.md
     settings: {trafficEncryptionMode: wireGuard}
     optIn: true
 

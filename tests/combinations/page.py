@@ -1,4 +1,4 @@
-"""Write the tables of docs/combinations.md: python -m tests.combinations.page"""
+"""Write the tables of docs/concepts/combinations.md: python -m tests.combinations.page"""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from lab.directory import FAMILIES, TRAFFIC_MODES
 from tests.combinations.catalog import CATALOG, REFUSAL_KINDS, is_covered
 
-PAGE = Path(__file__).parents[2] / "docs" / "combinations.md"
+PAGE = Path(__file__).parents[2] / "docs" / "concepts/combinations.md"
 MARKER = "<!-- `make generate` writes the rest of this page from tests/combinations/catalog.yaml. -->\n"
 TITLES = {
     **{name: feature.title for name, feature in CATALOG.features.items()},

@@ -148,8 +148,8 @@ def test_what_cannot_be_computed_is_left_out_by_name(spec: dict[str, Any], field
 
 
 def test_the_documented_example() -> None:
-    """docs/policies.md: monitoring reaches everybody; strangers reach the shop where its team lets them."""
-    text = (Path(__file__).parents[2] / "docs" / "policies.md").read_text()
+    """The manual's example: monitoring reaches all Pods, and others reach the shop if its team allows it."""
+    text = (Path(__file__).parents[2] / "docs" / "tasks/policies.md").read_text()
     blocks = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
     examples = list(yaml.safe_load_all(next(block for block in blocks if "k8s.io/v1alpha2" in block)))
     for number, example in enumerate(examples):

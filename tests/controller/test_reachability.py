@@ -82,8 +82,8 @@ async def test_whether_it_is_in_force(controller: Recorded) -> None:
 
 
 async def test_the_question_of_the_documentation(controller: Recorded) -> None:
-    """The example of docs/policies.md, word for word."""
-    text = (Path(__file__).parents[2] / "docs" / "policies.md").read_text()
+    """The example of docs/tasks/policies.md, word for word."""
+    text = (Path(__file__).parents[2] / "docs" / "tasks/policies.md").read_text()
     question = yaml.safe_load(text.partition("<<END\n")[2].partition("END\n")[0])
     for namespace, name in (("office", "client"), ("shop", "web")):
         upsert(controller.graph, pod(name, namespace=namespace, ips=(f"10.8.0.{len(name)}",)))

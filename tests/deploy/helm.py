@@ -59,7 +59,7 @@ def objects(text: str) -> Objects:
 
 
 def script(heading: str, directory: Path, kubeconfig: Path, values: Any) -> str:
-    """The commands of a section of docs/helm.md. ``directory`` gets a checkout, and the values beside it."""
+    """The commands of a section of the Helm page. ``directory`` gets a checkout and the values."""
     checkout = directory / "antrea-py"
     if not checkout.exists():
         checkout.mkdir()
@@ -67,7 +67,7 @@ def script(heading: str, directory: Path, kubeconfig: Path, values: Any) -> str:
     (directory / "values.yaml").write_text(yaml.safe_dump(values))
     path = f"{require().parent}:{binaries.require('kubectl').parent}"
     setting = f"cd '{checkout}'; export PATH='{path}':$PATH KUBECONFIG='{kubeconfig}' HOME='{directory}'\n"
-    commands = code("helm.md", heading)[0]
+    commands = code("get-started/helm.md", heading)[0]
     if run("version", "--short").startswith("v3"):
         commands = commands.replace(" --server-side=false", "")
     return setting + commands

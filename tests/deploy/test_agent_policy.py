@@ -48,7 +48,7 @@ def test_the_policy_covers_every_write_of_the_agents_roles() -> None:
 
 @pytest.mark.kubernetes
 def test_manifests_for_older_versions_leave_the_policy_out(tmp_path: Path) -> None:
-    [patch] = code("node-identity.md", "Kubernetes before 1.30", "yaml")
+    [patch] = code("operations/node-identity.md", "Kubernetes before 1.30", "yaml")
     resources = yaml.safe_dump({"resources": [os.path.relpath(DEPLOY, tmp_path.resolve())]})
     (tmp_path / "kustomization.yaml").write_text(resources + patch)
     for text in (

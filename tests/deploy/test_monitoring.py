@@ -101,7 +101,9 @@ def promtool(command: str, document: Any, directory: Path) -> None:
 
 def test_each_alert_links_to_its_section_of_the_manual() -> None:
     links = {name: rule["annotations"]["runbook_url"] for name, rule in RULES.items()}
-    assert links == {name: f"docs/alerts.md#{anchor(name)}" for name in headings("alerts.md")[1:]}
+    assert links == {
+        name: f"docs/operations/alerts.md#{anchor(name)}" for name in headings("operations/alerts.md")[1:]
+    }
 
 
 @pytest.mark.kubernetes
@@ -129,7 +131,7 @@ def test_the_dashboards_queries_are_valid(tmp_path: Path) -> None:
 
 @pytest.mark.kubernetes
 def test_the_manuals_values_install_both(tmp_path: Path) -> None:
-    (values,) = code("monitoring.md", "Install the alerts and the dashboard", "yaml")
+    (values,) = code("operations/monitoring.md", "Install the alerts and the dashboard", "yaml")
     found = rendered(given=yaml.safe_load(values))
     alerts, dashboard = found["PrometheusRule/antrea-alerts"], found["ConfigMap/antrea-dashboard"]
     linked = RULES_FILE.read_text().replace(

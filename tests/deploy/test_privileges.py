@@ -36,7 +36,9 @@ def test_every_privilege_is_documented() -> None:
                         True,
                         False,
                     )
-    assert kept == set(re.findall(r"(?m)^\| `([\w-]+)` \| `?(\w+)", (DOCS / "privileges.md").read_text()))
+    assert kept == set(
+        re.findall(r"(?m)^\| `([\w-]+)` \| `?(\w+)", (DOCS / "reference/privileges.md").read_text())
+    )
 
 
 def test_upstreams_capability_list_keeps_the_runtimes_defaults() -> None:

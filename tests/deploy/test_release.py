@@ -66,6 +66,6 @@ def test_the_released_files_use_the_released_image_and_manual(tmp_path: Path) ->
     aggregator = helm.run("template", "-n", "flow-aggregator", dist / f"flow-aggregator-{VERSION}.tgz")
     for text in (chart, aggregator, (dist / "antrea.yaml").read_text()):
         assert set(re.findall(r" image: (\S+)", text)) == {f"registry.example:5000/team/antrea-py:{VERSION}"}
-    manual = f"https://git.example/team/antrea-py/blob/v{VERSION}/docs/alerts.md"
+    manual = f"https://git.example/team/antrea-py/blob/v{VERSION}/docs/operations/alerts.md"
     for text in (chart, (dist / "alerts.yaml").read_text()):
         assert set(re.findall(r"runbook_url: (\S+)#", text)) == {manual}

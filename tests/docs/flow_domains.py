@@ -1,4 +1,4 @@
-"""Check the domain names of flows in the lab of docs/flows.md, with a DNS server behind a Service."""
+"""Check the domain names of flows in the lab of docs/tasks/flows.md, with a DNS server behind a Service."""
 
 from __future__ import annotations
 

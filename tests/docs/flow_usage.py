@@ -1,4 +1,4 @@
-"""Check what-if's marks and verify in the lab of docs/flows.md, as an administrator and as a team."""
+"""Check what-if's marks and verify in the lab of docs/tasks/flows.md, as an administrator and as a team."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ PAGES = [
     "../README.md",
     "../CONTRIBUTING.md",
     "../CHANGELOG.md",
-    *sorted(path.name for path in DOCS.glob("*.md")),
+    *sorted(str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md")),
 ]
 
 

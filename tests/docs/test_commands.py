@@ -15,7 +15,7 @@ from tests.docs.pages import DOCS, PAGES, ROOT, blocks
 from tests.docs.reader import SKIP, Reader
 
 # Their commands are test suites and benchmarks, which take hours.
-NOT_FOLLOWED = {"conformance.md", "performance.md"}
+NOT_FOLLOWED = {"reference/conformance.md", "reference/performance.md"}
 
 
 @functools.cache
@@ -52,5 +52,5 @@ def test_targets_modules_and_files_exist(page: str) -> None:
 def test_the_tools(tmp_path: Path) -> None:
     """Without the two installations, which change this machine."""
     instead = {"apt-get": SKIP, "pipx": SKIP, "source ": "{}; complete -p"}
-    printed = Reader(tmp_path, Path(os.devnull)).follow("tools.md", instead)
+    printed = Reader(tmp_path, Path(os.devnull)).follow("get-started/tools.md", instead)
     assert re.findall(r"(?m)^complete .* (\S+)$", printed) == ["antctl", "antrea-lab"]

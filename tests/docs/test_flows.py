@@ -1,4 +1,4 @@
-"""docs/flows.md in a lab: real packets, agents, the aggregator, `antctl flows`, and its policies in force."""
+"""docs/tasks/flows.md in a lab: real packets, agents, the aggregator, `antctl flows`, and its policies."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         following = [command("antctl"), "flows", "-f", "-n", "shop", "-k", lab.kubeconfig]
         with subprocess.Popen(following, stdout=live) as follower:
             try:
-                reader.follow("flows.md", {"antctl flows -f": SKIP})
+                reader.follow("tasks/flows.md", {"antctl flows -f": SKIP})
                 reader.run("antrea-lab probe shop/web office/client:80  # exits with 1 and prints: timeout")
                 for to in ("service/shop/db:5432", "kube-system/dns:53/udp", "outside:80"):
                     reader.run(f"antrea-lab probe shop/web {to}  # prints: allowed")
@@ -51,7 +51,7 @@ def test_from_packets_to_policies(tmp_path: Path) -> None:
         reader.run("cat log  # prints: Drop,K8sNetworkPolicy")
         inside = 'set -- {}; antrea-lab exec flow-aggregator "${@:6}"'  # in place of kubectl exec
         skipped = dict.fromkeys(("lab up", "apply -k", "antctl set"), SKIP)
-        reader.follow("flow-aggregator.md", skipped | {"exec deploy/": inside})
+        reader.follow("tasks/flow-aggregator.md", skipped | {"exec deploy/": inside})
         own = reader.run("kubectl get flows -n office --no-headers --as system:serviceaccount:office:default")
         assert {"office/client" in line for line in own.splitlines()} == {True}
         asyncio.run(suggest_for_node_port(lab, reader))
@@ -86,11 +86,17 @@ def test_lab_without_proxy_all_exports_flows_over_udp(tmp_path: Path) -> None:
     settings = tmp_path / "antrea-agent.conf"
     settings.write_text("flowCollectorAddr: flow-aggregator/flow-aggregator:4739:udp")
     with running_lab("udp", flows=True, agent_config=settings) as lab:
-        LabReader(tmp_path, lab).follow("flows.md", only=["Turn on flow visibility", "Show recent flows"])
+        LabReader(tmp_path, lab).follow(
+            "tasks/flows.md", only=["Turn on flow visibility", "Show recent flows"]
+        )
 
 
 def test_the_settings_shown_are_the_defaults(tmp_path: Path) -> None:
-    shown = [each.text for each in blocks("flows.md") + blocks("flow-sinks.md") if each.language == "yaml"]
+    shown = [
+        each.text
+        for each in blocks("tasks/flows.md") + blocks("tasks/flow-sinks.md")
+        if each.language == "yaml"
+    ]
     (tmp_path / "conf").write_text("".join(shown))
     assert config.load(str(tmp_path / "conf")) == config.AggregatorConfig(
         click_house=config.ClickHouse(enable=True),

@@ -36,8 +36,8 @@ def reader(lab: Lab, tmp_path: Path) -> Iterator[LabReader]:
 
 
 def test_services(reader: LabReader) -> None:
-    reader.follow("services.md")
-    printed = reader.follow("services-host.md", {"nft ": ON_NODE, "ip route": ON_NODE})
+    reader.follow("tasks/services.md")
+    printed = reader.follow("concepts/services-host.md", {"nft ": ON_NODE, "ip route": ON_NODE})
     assert reader.run("echo -n $PORT") in printed
     assert "via 169.254.0.253 dev antrea-gw0" in printed
 
@@ -50,24 +50,24 @@ def test_what_if_reports_a_policy_past_a_limit(reader: LabReader) -> None:
 
 
 def test_a_shared_cluster(reader: LabReader) -> None:
-    reader.follow("shared-cluster.md")
+    reader.follow("tasks/shared-cluster.md")
     reader.run("kubectl -n store delete pods --all --now; kubectl delete namespace store")
     reader.run("kubectl label tiers emergency securityops policy.antrea.io/restricted-")
 
 
 def test_node_port_local(reader: LabReader) -> None:
-    reader.follow("nodeportlocal.md")
+    reader.follow("tasks/nodeportlocal.md")
 
 
 def test_node_policies(reader: LabReader) -> None:
-    reader.follow("node-policies.md", {"nft delete": ON_NODE})
+    reader.follow("tasks/node-policies.md", {"nft delete": ON_NODE})
 
 
 def test_traceflow(reader: LabReader) -> None:
     beside = (
         "{} & while kill -0 $! 2>&-; do antrea-lab probe client web:80 --timeout 0.2 || true; done; wait $!"
     )
-    reader.follow("traceflow.md", {" -L ": beside})
+    reader.follow("tasks/traceflow.md", {" -L ": beside})
     reader.run("antctl query networkpolicyevaluation client pod/web  # prints: Isolate")
     reader.run("antrea-lab exec node/node-1 -- antctl trace-packet client web:53/udp  # prints: tp_dst=53")
 
@@ -84,17 +84,17 @@ def test_the_proxy_to_the_controller(reader: LabReader) -> None:
 
 
 def test_egress(reader: LabReader) -> None:
-    reader.follow("egress.md", {"egress -w": "kubectl get egress | grep -v $NODE  # prints: node-"})
+    reader.follow("tasks/egress.md", {"egress -w": "kubectl get egress | grep -v $NODE  # prints: node-"})
 
 
 def test_egress_addresses(reader: LabReader) -> None:
-    reader.follow("egress-addresses.md")
+    reader.follow("tasks/egress-addresses.md")
     reader.run("kubectl label nodes --all topology.kubernetes.io/zone-")
 
 
 def test_flow_export(reader: LabReader) -> None:
     reader.run("kubectl create namespace monitoring; kubectl run web --image=web")
-    reader.follow("flow-export.md")
+    reader.follow("tasks/flow-export.md")
     may = "kubectl auth can-i -n monitoring --as system:serviceaccount:kube-system:antrea-agent get"
     reader.run(f"{may} secret/collector-client && {may} configmap/collector-ca && ! {may} secret/other")
 
@@ -102,7 +102,7 @@ def test_flow_export(reader: LabReader) -> None:
 def test_the_ui(reader: LabReader) -> None:
     """tests/antctl/ui drives its pages."""
     instead = {"pipx": SKIP, "antctl ui": "{} --no-browser >address 2>log & echo $! >pid"}
-    reader.follow("ui.md", instead, only=["Install and start"])
+    reader.follow("tasks/ui.md", instead, only=["Install and start"])
     try:
         reader.run(
             """curl -sfL --noproxy '*' -c cookies "$(grep -o 'http://127.*' address)"  # prints: <html"""
@@ -113,8 +113,8 @@ def test_the_ui(reader: LabReader) -> None:
 
 def test_the_lab(reader: LabReader) -> None:
     (reader.directory.parent / "next").symlink_to(reader.directory)
-    reader.follow("lab.md")
+    reader.follow("get-started/lab.md")
 
 
 def test_several_controllers(reader: LabReader) -> None:
-    reader.follow("high-availability.md")
+    reader.follow("operations/high-availability.md")

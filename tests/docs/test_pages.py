@@ -27,9 +27,11 @@ def test_code_is_fenced_and_names_its_language(page: str) -> None:
 
 
 def test_the_tests_that_the_threat_model_cites_exist() -> None:
-    cited = re.findall(r"\[`(test_\w+)`\]\((.*?)\)", (DOCS / "threat-model.md").read_text())
+    cited = re.findall(r"\[`(test_\w+)`\]\((.*?)\)", (DOCS / "concepts/threat-model.md").read_text())
     assert cited
-    assert [name for name, path in cited if f"def {name}(" not in (DOCS / path).read_text()] == []
+    assert [
+        name for name, path in cited if f"def {name}(" not in (DOCS / "concepts" / path).read_text()
+    ] == []
 
 
 def test_the_front_page_leads_to_every_page() -> None:
@@ -37,7 +39,7 @@ def test_the_front_page_leads_to_every_page() -> None:
 
 
 def test_the_contents_of_the_reference_are_complete() -> None:
-    page = "compatibility.md"
+    page = "reference/compatibility.md"
     assert [each for each in headings(page)[2:] if f"#{anchor(each)}" not in links(page)] == []
-    for part in DOCS.glob("compatibility-*.md"):
-        assert {f"{part.name}#{anchor(each)}" for each in headings(part.name)[1:]} <= set(links(page))
+    for part in DOCS.glob("reference/compatibility-*.md"):
+        assert {f"{part.name}#{anchor(each)}" for each in headings(str(part))[1:]} <= set(links(page))

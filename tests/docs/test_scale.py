@@ -1,4 +1,4 @@
-"""The tables of docs/scale.md agree with the code and the manifests."""
+"""The tables of docs/operations/scale.md agree with the code and the manifests."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from apiserver.agentwatch import BEAT
 from runtime.clustersize import period_factor
 from tests.docs.pages import DOCS, ROOT
 
-PAGE = (DOCS / "scale.md").read_text()
+PAGE = (DOCS / "operations/scale.md").read_text()
 
 
 @pytest.mark.parametrize("nodes", [999, 1000, 5000])

@@ -1,4 +1,4 @@
-"""The examples of docs/policies.md by their names, and what their comments claim."""
+"""The examples of docs/tasks/policies.md by their names, and what their comments claim."""
 
 from __future__ import annotations
 
@@ -21,5 +21,5 @@ def claims_of(example: str) -> dict[tuple[str, ...], str]:
     return {tuple(ends.split()): word for word, ends in found}
 
 
-EXAMPLES = {next(yaml.safe_load_all(text))["metadata"]["name"]: text for text in blocks("policies.md")}
+EXAMPLES = {next(yaml.safe_load_all(text))["metadata"]["name"]: text for text in blocks("tasks/policies.md")}
 LAYER_7, EXTERNAL_NODE = EXAMPLES.pop("read-only"), EXAMPLES.pop("server")  # these need labs of their own

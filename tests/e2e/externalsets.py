@@ -13,7 +13,7 @@ from tests.e2e.nativeverdicts import TIERS
 
 Manifest = dict[str, Any]
 
-MANUAL = Path(__file__).parents[2] / "docs" / "external-nodes.md"
+MANUAL = Path(__file__).parents[2] / "docs" / "tasks/external-nodes.md"
 NAMESPACE = "vm-ns"
 PORTS = (("TCP", 80), ("TCP", 5432), ("UDP", 80))
 GROUPS = {"vm-1": {"name": "vm-1"}, "vm-2": {"name": "vm-2"}, "machines": {}}

@@ -168,7 +168,7 @@ def test_the_manual(site: Site, tmp_path: Path) -> None:
         equals="there is no effective bgp policy applied to the Node\n",
         timeout=90,
     )
-    printed = " ".join(LabReader(tmp_path, site.lab).follow("bgp.md").split())
+    printed = " ".join(LabReader(tmp_path, site.lab).follow("tasks/bgp.md").split())
     assert "PEER ASN STATE 172.31.0.254:179 65000 Established" in printed
     assert "CONFEDERATION-IDENTIFIER MEMBER-ASNs rack 172.31.0.1 64512 179 <NONE> <NONE>" in printed
     assert printed.endswith("ROUTE TYPE K8S-OBJ-REF 10.10.1.0/24 NodeIPAMPodCIDR <NONE>")

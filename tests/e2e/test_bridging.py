@@ -343,7 +343,7 @@ async def test_multicast_works_without_a_vlan(network: Network, source: str, tar
 async def test_the_manual_and_the_tools_know_pool_pods(network: Network, tmp_path: Path) -> None:
     await network.reaches("v11-1", "plain-2")
     reader = LabReader(tmp_path, network.lab)
-    reader.follow("ip-pools.md")
+    reader.follow("tasks/ip-pools.md")
     assert "default/plain-2" in reader.run(f"antctl explain v11-1 {network.pods['plain-2'].ips[0]}:80")
     reader.run("antctl traceflow v11-1 plain-2:80 # prints: Delivered")
     reader.run("antctl flows --from default/v11-1 --to default/plain-2 # prints: v11-1 → default/plain-2")
@@ -402,7 +402,7 @@ async def test_an_address_that_answers_arp_is_skipped(network: Network) -> None:
 async def test_macvlan_uses_the_ipam_plugin(network: Network, tmp_path: Path) -> None:
     await network.create(untagged("storage", 6))
     plugin.install(str(tmp_path), str(cni_socket(network.lab.directory.node("node-1"))))
-    config = json.loads(code("ip-pools.md", "Use a pool with another CNI plugin", "json")[0])
+    config = json.loads(code("tasks/ip-pools.md", "Use a pool with another CNI plugin", "json")[0])
     sandbox = str(network.pods["cidr-1"].netns)
 
     def call(program: str, command: str, **extra: Any) -> Any:

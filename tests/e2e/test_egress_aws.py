@@ -1,4 +1,4 @@
-"""The example of docs/egress-aws.md, in a lab whose router ignores ARP and follows the EC2 stand-in."""
+"""The example of docs/tasks/egress-aws.md, in a lab whose router ignores ARP and follows the EC2 stand-in."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.lab
 
 IP, PORT, ZONE = "172.31.0.100", 4566, "topology.kubernetes.io/zone"
 SETTINGS, MANIFESTS = re.findall(
-    r"```yaml\n(.*?)```", (PROJECT / "docs/egress-aws.md").read_text(), re.DOTALL
+    r"```yaml\n(.*?)```", (PROJECT / "docs/tasks/egress-aws.md").read_text(), re.DOTALL
 )
 
 

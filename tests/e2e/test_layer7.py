@@ -721,7 +721,7 @@ async def test_oracle_explanations_and_packets_agree_on_a_mixture(lab: Lab, clie
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_example_of_the_docs(lab: Lab) -> None:
-    page = (Path(__file__).parents[2] / "docs/layer7.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/tasks/layer7.md").read_text()
     script = page.partition("```sh\n")[2].partition("```")[0]
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     variables = {**os.environ, "PATH": path, "ANTREA_LAB": lab.name, "KUBECONFIG": str(lab.kubeconfig)}

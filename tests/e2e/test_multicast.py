@@ -310,7 +310,7 @@ def test_a_rule_for_ipv6_groups_covers_link_local_senders(cluster: Cluster) -> N
 
 def test_the_manual_and_explain(cluster: Cluster, tmp_path: Path) -> None:
     reader = LabReader(tmp_path, cluster.lab)
-    reader.follow("multicast.md")
+    reader.follow("tasks/multicast.md")
 
     wait_until(lambda: cluster.verdict("camera", "UDP"), equals="Allowed")
     assert cluster.verdict("viewer", "UDP") == cluster.verdict("camera", "TCP") == "Denied"

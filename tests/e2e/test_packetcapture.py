@@ -462,7 +462,7 @@ async def test_the_token_for_one_agent_works_nowhere_else(shop: Shop) -> None:
 
 async def test_the_manual(shop: Shop, tmp_path: Path) -> None:
     reader = LabReader(tmp_path, shop.lab)
-    following = asyncio.create_task(asyncio.to_thread(reader.follow, "packetcapture.md"))
+    following = asyncio.create_task(asyncio.to_thread(reader.follow, "tasks/packetcapture.md"))
     ready = await shop.lab.wait_pods_ready(shop.client, ["default/client", "default/web"], PATIENCE)
     with traffic(*sorted(ready, key=lambda pod: pod.name)):
         assert "default/client: 4 packets captured" in await following

@@ -138,7 +138,7 @@ async def test_from_staged_to_enforced(shop: Shop) -> None:
         ("shop/web", "shop/db:5432"),
         ("node/" + shop.pods["shop/db"].node, "shop/db:5432"),
     )
-    policies = [yaml.safe_load(blocks("staged-policies.md")[0]), annotated(example("nodes"), "audit")]
+    policies = [yaml.safe_load(blocks("tasks/staged-policies.md")[0]), annotated(example("nodes"), "audit")]
 
     def realized() -> bool:
         answers = (json.loads(shop.explain(*ends, "-o", "json"))["status"] for ends in (client, node))
@@ -199,15 +199,15 @@ def reader(shop: Shop, tmp_path: Path) -> Iterator[LabReader]:
     made.tidy()
 
 
-@pytest.mark.parametrize("page", ["../README.md", "troubleshoot-connection.md"])
+@pytest.mark.parametrize("page", ["../README.md", "operations/troubleshoot-connection.md"])
 def test_the_commands_of(reader: LabReader, page: str) -> None:
     reader.follow(page, only=["Try it in a lab"] if "README" in page else [])
 
 
 def test_the_commands_of_the_pages_about_policies(reader: LabReader) -> None:
     (reader.directory / "policy.yaml").write_text(EXAMPLES["deny-ingress"])
-    reader.follow("policies.md", {"https://": SKIP})  # the lab has that CRD from tests/data
-    reader.run(f"kubectl apply -f - <<END\n{blocks('staged-policies.md')[0]}END")
-    reader.follow("staged-policies.md")
+    reader.follow("tasks/policies.md", {"https://": SKIP})  # the lab has that CRD from tests/data
+    reader.run(f"kubectl apply -f - <<END\n{blocks('tasks/staged-policies.md')[0]}END")
+    reader.follow("tasks/staged-policies.md")
     reader.run("kubectl get networkpolicystats -n shop -o name  # prints: /db")
-    reader.follow("policy-statistics.md")
+    reader.follow("tasks/policy-statistics.md")

@@ -123,7 +123,7 @@ async def without_second(lab: Lab, client: RestClient) -> None:
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_latency_example_of_the_docs(lab: Lab, tmp_path: Path) -> None:
-    LabReader(tmp_path, lab).follow("node-latency.md")
+    LabReader(tmp_path, lab).follow("tasks/node-latency.md")
 
 
 async def test_all_replicas_serve_latencies_dead_peers_and_deletions(lab: Lab, client: RestClient) -> None:

@@ -180,7 +180,7 @@ async def cluster(lab: Lab) -> AsyncIterator[Cluster]:
 
 async def test_the_manual(cluster: Cluster, tmp_path: Path) -> None:
     reader = LabReader(tmp_path, cluster.lab)
-    for page in ("node-ipam.md", "secondary-networks.md"):
+    for page in ("tasks/node-ipam.md", "tasks/secondary-networks.md"):
         await asyncio.to_thread(reader.follow, page)
 
 

@@ -461,7 +461,7 @@ async def test_a_redirected_connection_is_logged_once(bed: Bed) -> None:
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_example_of_the_docs(lab: Lab, tmp_path: Path) -> None:
-    printed = LabReader(tmp_path, lab).follow("traffic-control.md")
+    printed = LabReader(tmp_path, lab).follow("tasks/traffic-control.md")
     assert re.search(r"RX: .*\n +[1-9]", printed)
 
 

@@ -98,7 +98,7 @@ async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_
             pool = await cluster.client.request("GET", "/apis/crd.antrea.io/v1beta1/ippools/storage")
             return pool.json()["status"]["ipAddresses"]
 
-        [network] = code("secondary-networks.md", "Connect two Pods through a VLAN", "yaml")
+        [network] = code("tasks/secondary-networks.md", "Connect two Pods through a VLAN", "yaml")
         attached = pod("default/attached")
         attached["metadata"]["annotations"] = {"k8s.v1.cni.cncf.io/networks": "storage"}
         await apply.apply_all(cluster.client, [*yaml.safe_load_all(network), attached])

@@ -364,7 +364,7 @@ def test_a_flowtable_bypasses_neither_policies_nor_flow_export_nor_the_guard(
     with collecting(lab) as collector:
         cluster.configure(**accelerated.settings(collector))
         with accelerated.offloaded_connections(cluster) as connections:
-            LabReader(tmp_path, lab).follow("host-network.md")
+            LabReader(tmp_path, lab).follow("operations/host-network.md")
             for connection in connections:
                 accelerated.check_forward_hook_is_skipped(cluster, connection)
                 accelerated.check_all_packets_are_exported(collector, connection)

@@ -1,4 +1,4 @@
-"""The counts of docs/performance-datapath.md, with few policies and Services."""
+"""The counts of docs/reference/performance-datapath.md, with few policies and Services."""
 
 from __future__ import annotations
 

@@ -219,9 +219,9 @@ def network() -> None:
 
 
 def own_settings(directory: Path) -> Path:
-    """A cluster's own directory beside the project's, word for word as docs/install.md has it."""
+    """A cluster's own directory beside the project's, word for word as docs/get-started/install.md has it."""
     directory.mkdir()
-    block = code("install.md", "Apply the manifests", "yaml")[0]
+    block = code("get-started/install.md", "Apply the manifests", "yaml")[0]
     project = os.path.relpath(ROOT / "deploy", directory)
     (directory / "kustomization.yaml").write_text(block.replace("../antrea-py/deploy", project))
     for name, setting in SETTINGS.items():

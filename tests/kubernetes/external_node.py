@@ -1,4 +1,4 @@
-"""A server joins the cluster of ``deployed`` by the commands and manifests of docs/external-nodes.md.
+"""A server joins the cluster of ``deployed`` by the commands and manifests of docs/tasks/external-nodes.md.
 
 The server is a network namespace, and its files are below a directory. Its packages and virtual environment
 are those of the tests; the agent is started with the command and the capabilities of the systemd unit.

@@ -1,4 +1,4 @@
-"""docs/helm.md on a real kube-apiserver, from kustomize to the end. tests/cluster runs the Pods."""
+"""docs/get-started/helm.md on a real kube-apiserver. tests/cluster runs the Pods."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
 def test_a_cluster_moves_to_helm_and_keeps_what_was_edited(cluster: Cluster, tmp_path: Path) -> None:
     def follow(heading: str, **more: Any) -> str:
-        values = yaml.safe_load(code("helm.md", "Install", "yaml")[0]) | more
+        values = yaml.safe_load(code("get-started/helm.md", "Install", "yaml")[0]) | more
         script = helm.script(heading, tmp_path, cluster.kubeconfig, values)
         done = subprocess.run(["sh", "-ec", script], capture_output=True, text=True)
         if done.returncode:

@@ -102,7 +102,7 @@ def test_upgrades_keep_settings_and_uninstall_keeps_policies(
     kube.replace(
         kube.get(validators) | {"webhooks": [*webhooks, webhooks[0] | {"name": "obsolete.antrea.io"}]}
     )
-    upgrade = code("upgrade.md", "Upgrade with antctl")[0]
+    upgrade = code("operations/upgrade.md", "Upgrade with antctl")[0]
     antctl(f"{upgrade} --no-wait")
     assert kube.get(validators)["webhooks"] == webhooks
     images = {each["image"] for path in (AGENT, OVS, CONTROLLER) for each in containers(kube.get(path))}
@@ -114,7 +114,9 @@ def test_upgrades_keep_settings_and_uninstall_keeps_policies(
     assert service["spec"]["caBundle"] == "Y2E="
 
     before = generations()
-    antctl(f"{code('install.md', 'Configuration')[0]} --no-wait --flows --set ovsDatapathType=null")
+    antctl(
+        f"{code('get-started/install.md', 'Configuration')[0]} --no-wait --flows --set ovsDatapathType=null"
+    )
     assert generations() == [before[0] + 1, before[1]], "only the agents' file has changed"
     assert yaml.safe_load(kube.get(CONFIG)["data"]["antrea-agent.conf"]) == {
         "tunnelType": "vxlan",
@@ -293,7 +295,7 @@ def test_installations_of_other_tools(cluster: Cluster, antctl: Antctl, kube: Ku
 
     path = f"{binaries.require('kubectl').parent}:{os.environ['PATH']}"
     environment = {"PATH": path, "KUBECONFIG": str(cluster.kubeconfig), "HOME": str(tmp_path)}
-    [script] = code("uninstall.md", "Remove it from the cluster")
+    [script] = code("operations/uninstall.md", "Remove it from the cluster")
     subprocess.run(["sh", "-ec", script], cwd=overlay, env=environment, check=True)
     assert remaining(cluster) == []
 

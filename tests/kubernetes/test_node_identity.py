@@ -477,7 +477,7 @@ async def test_the_controller_warns_and_works_without_the_policy(nodes: Nodes, t
     """This is the last test, because it removes the binding."""
     warning = "Agents can write other nodes' objects"
     Reader(tmp_path, nodes.cluster.kubeconfig, [binaries.require("kubectl").parent]).follow(
-        "node-identity.md"
+        "operations/node-identity.md"
     )
     assert warning not in nodes.plane.log("controller")
     await end_to_end.stop(nodes.plane)

@@ -55,9 +55,9 @@ async def test_a_restricted_tier_requires_the_verb_use(cluster: Cluster, tmp_pat
         await becomes(ALLOWED, "emergency")
         await plane.create(policy("emergency", "shop", "early"), policy("application", "shop", "late"))
         Reader(tmp_path, cluster.kubeconfig, [binaries.require("kubectl").parent]).follow(
-            "restricted-tiers.md"
+            "tasks/restricted-tiers.md"
         )
-        [grant] = code("restricted-tiers.md", "Let a team use a Tier", "yaml")
+        [grant] = code("tasks/restricted-tiers.md", "Let a team use a Tier", "yaml")
         cluster.kubectl("apply", "-f", "-", input=grant)
 
         await becomes(f"{RESTRICTED} platform in Namespace default", "platform", "default")

@@ -73,7 +73,7 @@ runDir: {tmp_path}
         await eventually(lambda: "for: no sink" in log.read_text())
         async with collecting() as collector:
             address = f"127.0.0.1:{collector.port}"
-            [example] = code("flow-aggregator.md", "Change a setting")
+            [example] = code("tasks/flow-aggregator.md", "Change a setting")
             await antctl(example.replace("collector.example.com:4739", address))
             text = original.replace("false  #", "true  #").replace(
                 "JSON", f"JSON\n    address: {address}:tcp"

@@ -46,8 +46,8 @@ class FileServer:
 
 
 def documented() -> list[dict[str, Any]]:
-    """Return the Secret, Role, RoleBinding and collection from docs/supportbundles.md."""
-    access, collection = code("supportbundles.md", "Collect from many nodes", "yaml")
+    """Return the Secret, Role, RoleBinding and collection from docs/operations/supportbundles.md."""
+    access, collection = code("operations/supportbundles.md", "Collect from many nodes", "yaml")
     secret = {
         "apiVersion": "v1",
         "kind": "Secret",

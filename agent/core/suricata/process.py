@@ -74,7 +74,7 @@ async def find() -> str:
 def _warn_if_outdated(version: str) -> None:
     if tuple(map(int, re.findall(r"\d+", version))) < PATCHED:
         logger.warning(
-            "Suricata %s lacks security fixes: upgrade to %s or later. See docs/layer7.md.",
+            "Suricata %s lacks security fixes: upgrade to %s or later. See docs/tasks/layer7.md.",
             version,
             ".".join(map(str, PATCHED)),
         )

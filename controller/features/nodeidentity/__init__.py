@@ -1,1 +1,1 @@
-"""Limit each agent to its own node. docs/node-identity.md has the rules."""
+"""Limit each agent to its own node. docs/operations/node-identity.md has the rules."""

@@ -1,4 +1,4 @@
-# Three antrea-controllers on three nodes. Enable it under `components:`; see docs/high-availability.md.
+# Three antrea-controllers on three nodes. Enable it under `components:`; see docs/operations/high-availability.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [disruption-budget.yaml]

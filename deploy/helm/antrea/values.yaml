@@ -1,4 +1,4 @@
-# The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/helm.md is the manual.
+# The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/get-started/helm.md is the manual.
 
 # -- Images
 
@@ -59,7 +59,7 @@ cni:
   skipBinaries: []
   configFileMode: "644"
 
-# -- Encryption: docs/encryption.md
+# -- Encryption: docs/tasks/encryption.md
 
 # none, ipsec or wireGuard.
 trafficEncryptionMode: none
@@ -73,7 +73,7 @@ ipsec:
   udpEncapsulation: false
   csrSigner: {autoApprove: true, selfSignedCA: true}
 
-# -- Services and Egress: docs/services.md, docs/egress.md
+# -- Services and Egress: docs/tasks/services.md, docs/tasks/egress.md
 
 antreaProxy:
   enable: true
@@ -131,7 +131,7 @@ tlsCipherSuites: ""
 tlsMinVersion: ""
 clientCAFile: ""
 
-# -- (antrea-py) Alerts and dashboard: docs/monitoring.md
+# -- (antrea-py) Alerts and dashboard: docs/operations/monitoring.md
 
 monitoring:
   namespace: kube-system
@@ -148,7 +148,7 @@ agent:
   memberlist:
     gossipVerifyOutgoing: true
     gossipVerifyIncoming: true
-    # (antrea-py) 400ms to 30s; docs/failure-detection.md.
+    # (antrea-py) 400ms to 30s; docs/operations/failure-detection.md.
     gossipFailureTimeout: 400ms
   # (antrea-py) 500ms to 60s.
   controllerHeartbeatTimeout: 500ms
@@ -210,9 +210,9 @@ agent:
     securityContext: {privileged: true}
 
 controller:
-  # (antrea-py) Each needs a node of its own; docs/high-availability.md.
+  # (antrea-py) Each needs a node of its own; docs/operations/high-availability.md.
   replicas: 1
-  # (antrea-py) 3s to 60s; docs/failure-detection.md.
+  # (antrea-py) 3s to 60s; docs/operations/failure-detection.md.
   leaderElection: {leaseDuration: 3s}
   apiPort: 10349
   # If not 0, the NodePort of the Service antrea.
@@ -239,7 +239,7 @@ controller:
     logFileMaxNum: 4
     resources: {requests: {cpu: 200m, memory: 128Mi}}
 
-# -- Assign Egress IPs to EC2 network interfaces (docs/egress-aws.md).
+# -- Assign Egress IPs to EC2 network interfaces (docs/tasks/egress-aws.md).
 
 egressAWS: {enable: false, region: ""}
 
@@ -264,7 +264,7 @@ multicluster:
   namespace: ""
   enableStretchedNetworkPolicy: false
   enablePodToPodConnectivity: false
-  # (antrea-py) 450ms to 60s; docs/failure-detection.md.
+  # (antrea-py) 450ms to 60s; docs/operations/failure-detection.md.
   gatewayFailureTimeout: 450ms
   trafficEncryptionMode: none
   wireGuard: {port: 51821}

@@ -1,5 +1,5 @@
-# The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/helm.md is the manual, and
-# docs/flow-aggregator.md explains the settings. `make generate` takes defaults from deploy/flow-aggregator.
+# The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/get-started/helm.md is the manual, and
+# docs/tasks/flow-aggregator.md explains the settings. `make generate` takes defaults from deploy/flow-aggregator.
 
 # The same image as agent and controller.
 image: {repository: antrea-py, tag: "", pullPolicy: IfNotPresent}

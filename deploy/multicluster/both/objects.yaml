@@ -196,7 +196,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: antrea-mc-controller-config, namespace: kube-system, labels: {app: antrea}}
 data:
-  # Read at startup. docs/multicluster.md describes the keys.
+  # Read at startup. docs/tasks/multicluster.md describes the keys.
   controller_manager_config.yaml: |
     apiVersion: multicluster.crd.antrea.io/v1alpha1
     kind: MultiClusterConfig

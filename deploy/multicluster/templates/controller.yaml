@@ -25,7 +25,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: antrea-mc-controller-config, namespace: $NAMESPACE, labels: {app: antrea}}
 data:
-  # Read at startup. docs/multicluster.md describes the keys.
+  # Read at startup. docs/tasks/multicluster.md describes the keys.
   controller_manager_config.yaml: |
     apiVersion: multicluster.crd.antrea.io/v1alpha1
     kind: MultiClusterConfig

@@ -1,4 +1,4 @@
-# Nodes advertise Service, Egress and Pod addresses with BGP; see docs/bgp.md.
+# Nodes advertise Service, Egress and Pod addresses with BGP; see docs/tasks/bgp.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base]

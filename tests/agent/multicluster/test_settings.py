@@ -15,8 +15,8 @@ from tests.agent.test_config import load
 from tests.docs.pages import code
 
 GATE = "featureGates: {Multicluster: true}\n"
-[PLAIN] = code("multicluster-gateways.md", "Enable gateways", "yaml")
-[ENCRYPTED] = code("multicluster-gateways.md", "Encrypt traffic between gateways", "yaml")
+[PLAIN] = code("tasks/multicluster-gateways.md", "Enable gateways", "yaml")
+[ENCRYPTED] = code("tasks/multicluster-gateways.md", "Encrypt traffic between gateways", "yaml")
 
 
 @pytest.mark.parametrize(

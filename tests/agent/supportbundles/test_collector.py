@@ -1,5 +1,5 @@
 """From a SupportBundleCollection to the file on the server: controller and agent with the rights that are
-deployed, the Secret as docs/supportbundles.md opens it, and a real SFTP server."""
+deployed, the Secret as docs/operations/supportbundles.md opens it, and a real SFTP server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Makes the pictures of docs/ui.md from a lab: ``python -m tests.antctl.ui.pictures``."""
+"""Makes the pictures of docs/tasks/ui.md from a lab: ``python -m tests.antctl.ui.pictures``."""
 
 from __future__ import annotations
 

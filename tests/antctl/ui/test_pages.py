@@ -213,7 +213,7 @@ def test_the_latency_mesh_shows_an_unreachable_node(page: Page, scene: Scene) ->
     expect(card(page, "Round-trip times")).to_contain_text("Latency is not monitored")
     with (
         ignoring_pings(scene.lab, "node-2"),
-        scene.having(blocks("node-latency.md")[0].text.replace("60", "1")),
+        scene.having(blocks("tasks/node-latency.md")[0].text.replace("60", "1")),
     ):
         expect(page.get_by_title("node-1 to node-2")).to_have_text("unreachable")
         expect(page.get_by_title("node-2 to node-1")).to_have_text(re.compile(r"\d ms"))

@@ -16,7 +16,7 @@ from tests.cluster.machine import MachineError
 from tests.cluster.suite import SuiteError
 from tests.kubernetes.binaries import Unavailable
 
-# These cases cannot pass, and would wait for minutes or break the cluster. See docs/conformance.md.
+# These cases cannot pass, and would wait for minutes or break the cluster. See docs/reference/conformance.md.
 EXCLUDED = (
     "TestConnectivity/testOVSFlowReplay",
     "TestNodePortLocal/testNPLAddPod",

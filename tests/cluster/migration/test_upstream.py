@@ -267,7 +267,7 @@ def test_commands_of_the_manual(bed: Bed) -> None:
     reader = Reader(cluster.directory / "reader", cluster.plane.admin, [], cluster.plane.machine.run)
     for heading in ("Migrate", "Go back"):
         with bed.guarantees(*EGRESS_IPS, handovers=heading == "Migrate"):
-            reader.follow("migrate.md", only=[heading])
+            reader.follow("get-started/migrate.md", only=[heading])
     bed.wait_until_restored()
 
 

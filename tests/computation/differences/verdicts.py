@@ -157,7 +157,7 @@ class TrafficOracle(Oracle):
 
 
 def _is_supported(rule: Rule, kind: str) -> bool:
-    """See "Supported rules" in docs/node-policies.md. Layer 7 rules apply only to Pods."""
+    """See "Supported rules" in docs/tasks/node-policies.md. Layer 7 rules apply only to Pods."""
     if kind != POD and "l7Protocols" in rule.document:
         return False
     named = any(isinstance(each.get("port"), str) for each in rule.document.get("services", ()))

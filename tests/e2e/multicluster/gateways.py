@@ -100,7 +100,7 @@ class TestGateways:
         bed.cleanup.push_async_callback(bed.clusterset.set_gateways, 1, NODES)
         await bed.clusterset.set_gateways(1, NODES[:1])
         await traffic.wait_connected(bed, (1, 2))
-        assert "node-1" in LabReader(tmp_path, bed.lab(1)).follow("multicluster-gateways.md")
+        assert "node-1" in LabReader(tmp_path, bed.lab(1)).follow("tasks/multicluster-gateways.md")
         await traffic.wait_connected(bed)
 
     async def test_direct_peers_reach_services_and_pods_with_their_own_addresses(self, bed: Bed) -> None:

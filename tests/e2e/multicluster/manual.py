@@ -1,4 +1,4 @@
-"""Follow docs/multicluster.md."""
+"""Follow docs/tasks/multicluster.md."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.docs.pages import code
 from tests.docs.reader import LabReader, commands
 from tests.e2e.multicluster.testbed import Bed
 
-PAGE = "multicluster.md"
+PAGE = "tasks/multicluster.md"
 
 
 class TestManual:

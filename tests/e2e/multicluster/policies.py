@@ -32,7 +32,7 @@ from tests.e2e.multicluster.traffic import (
 )
 from tests.support.waiting import eventually
 
-PAGE = "multicluster-policies.md"
+PAGE = "tasks/multicluster-policies.md"
 SCOPE = {"scope": "ClusterSet"}
 
 

@@ -1,4 +1,4 @@
-"""The commands of docs/multicluster-services.md."""
+"""The commands of docs/tasks/multicluster-services.md."""
 
 from __future__ import annotations
 
@@ -15,4 +15,4 @@ class TestServicesManual:
         reader.run(f"export KUBECONFIG={bed.clusterset.kubeconfig}")
         remove = "kubectl --context cluster-2 delete pod,service,serviceexport shop --now --ignore-not-found"
         bed.cleanup.push_async_callback(asyncio.to_thread, reader.run, remove)
-        assert "NoConflicts" in await asyncio.to_thread(reader.follow, "multicluster-services.md")
+        assert "NoConflicts" in await asyncio.to_thread(reader.follow, "tasks/multicluster-services.md")

@@ -1,1 +1,1 @@
-"""Assign Egress IPs to the EC2 network interfaces of their Nodes. See docs/egress-aws.md."""
+"""Assign Egress IPs to the EC2 network interfaces of their Nodes. See docs/tasks/egress-aws.md."""
