@@ -43,6 +43,8 @@ def _aggregator(rendered: str, namespace: str) -> list[Any]:
         for each in objects.values():
             if each["kind"].endswith("Binding"):
                 each["metadata"]["name"] += namespace.removeprefix(NAMESPACE)
+    # The suite sets `mode` after it applies the manifest, but a running aggregator cannot change its mode.
+    objects["Deployment/flow-aggregator"]["spec"]["paused"] = True
     # The suite finds the ConfigMap through a volume of this name. The chart mounts a projected volume.
     objects["Deployment/flow-aggregator"]["spec"]["template"]["spec"]["volumes"].append(
         {"name": "flow-aggregator-config", "configMap": {"name": "flow-aggregator-configmap"}}
