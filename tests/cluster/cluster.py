@@ -35,11 +35,15 @@ class Cluster:
 
 @contextmanager
 def bare(
-    nodes: int = 2, extra_images: Sequence[Path] = (), index: int = 0, kube_proxy: bool = variant.KUBE_PROXY
+    nodes: int = 2,
+    extra_images: Sequence[Path] = (),
+    index: int = 0,
+    kube_proxy: bool = variant.KUBE_PROXY,
+    network: str | None = None,
 ) -> Iterator[Cluster]:
     """Start a cluster without a Pod network. Raises binaries.Unavailable and MachineError.
 
-    Everything ends with the block, or with this process. ``index`` chooses the address ranges.
+    Everything ends with the block, or with this process. ``index`` and ``network`` choose the address ranges.
     """
     began = time.monotonic()
 
@@ -51,7 +55,7 @@ def bare(
         say("images are there")
         directory = stack.enter_context(place())
         antctl = wheel.install(directory / "wheel")
-        plane = ControlPlane(directory, index)
+        plane = ControlPlane(directory, index, network=network)
         stack.callback(plane.machine.end)
         say("the control plane is ready")
         members = []
@@ -74,9 +78,10 @@ def running(
     extra_images: Sequence[Path] = (),
     index: int = 0,
     settings: Sequence[str] = (),
+    network: str | None = None,
 ) -> Iterator[Cluster]:
     """Start a cluster as ``bare`` does, and install antrea-py. ``settings`` are values for `--set`."""
-    with bare(nodes, extra_images, index) as cluster:
+    with bare(nodes, extra_images, index, network=network) as cluster:
         installation.install(cluster.plane, cluster.nodes, cluster.antctl_path, gates, settings)
         print("cluster: antrea-py is ready", file=sys.stderr, flush=True)
         yield cluster

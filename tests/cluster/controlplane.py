@@ -33,9 +33,11 @@ def ipv6_of(address: str) -> str:
 
 
 class ControlPlane:
-    def __init__(self, directory: Path, index: int = 0, node_grace_period: str = "50s") -> None:
-        """Clusters with different ``index`` values have disjoint address ranges."""
-        self.network = ip_network(f"172.30.{index}.0/24")
+    def __init__(
+        self, directory: Path, index: int = 0, node_grace_period: str = "50s", network: str | None = None
+    ) -> None:
+        """Different ``index`` values give disjoint address ranges. ``network`` overrides the nodes' /24."""
+        self.network = ip_network(network or f"172.30.{index}.0/24")
         self.pods = ip_network(f"10.{10 + index}.0.0/16")
         self.services = ip_network(f"10.{96 + index}.0.0/16")
         self.pod_cidrs, self.service_cidrs = str(self.pods), str(self.services)  # as flags take them

@@ -92,7 +92,7 @@ def build(commands: Commands, files: dict[str, str | bytes], packages: Sequence[
             with tempfile.TemporaryDirectory(dir=cache) as scratch:
                 root = Path(scratch, "root")
                 if packages:
-                    _add_tools(root, packages)
+                    add_tools(root, packages)
                 for path, each in files.items():
                     _add(root / path, programs.require(each).read_bytes() if isinstance(each, str) else each)
                 _commit(root, commands, Path(scratch)).rename(archive)
@@ -115,7 +115,7 @@ def _commit(root: Path, commands: Commands, scratch: Path) -> Path:
     return scratch / "new.tar"
 
 
-def _add_tools(root: Path, packages: Sequence[str]) -> None:
+def add_tools(root: Path, packages: Sequence[str]) -> None:
     """Extract Debian packages with all their dependencies, and add the files that the suites expect."""
     debs = programs.directory() / "debs" / _digest(packages)
     (debs / "partial").mkdir(parents=True, exist_ok=True)

@@ -21,7 +21,7 @@ PACKAGES = {
 }
 # Built on demand only (tests.cluster.policyapi and tests.cluster.antrea).
 POLICY_SUITE, RAW_SCTP = "network-policy-api-0.2.0.test", "rawsctp-2"
-COLLECTOR, SHIM = "collector", "containerd-shim-runc-v2"
+COLLECTOR, SHIM, MCJOIN = "collector", "containerd-shim-runc-v2", "mcjoin"
 TOOL_MODULES = {COLLECTOR: binaries.MODULE / "collector", SHIM: binaries.MODULE / "shim"}
 POLICY_API, POLICY_MODULE = "sigs.k8s.io/network-policy-api", binaries.MODULE / "policyapi"
 # Built on demand only (tests.cluster.mcsapi).
@@ -77,6 +77,8 @@ def _build(name: str, target: Path) -> None:
         )
     elif name == RAW_SCTP:
         binaries.go_run("build", "-trimpath", *UNOPTIMIZED, "-o", f"{target / name}", "./rawsctp")
+    elif name == MCJOIN:
+        binaries.go_build(["./mcjoin"], target, *UNOPTIMIZED)
     elif name in TOOL_MODULES:
         binaries.go_build(["tool"], target, *UNOPTIMIZED, module=TOOL_MODULES[name])
     elif name == "coredns":

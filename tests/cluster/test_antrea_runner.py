@@ -57,3 +57,10 @@ def test_node_commands_do_not_write_to_the_host(command: str, status: int, tmp_p
     done = subprocess.run([bed.HERE / "docker", *arguments], env={"HOME": str(tmp_path)}, check=False)
     assert done.returncode == status
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("variable", "status"), [("CNI_COMMAND=ADD", 0), ("HOME=/", 126)])
+def test_node_commands_accept_only_cni_variables(variable: str, status: int) -> None:
+    arguments = f"exec -e {variable} -i -w /root node-1 kubectl cluster-info dump -o json".split()
+    done = subprocess.run([bed.HERE / "docker", *arguments], env={"CONTROL_PLANE_FLAGS": "[]"}, check=False)
+    assert done.returncode == status

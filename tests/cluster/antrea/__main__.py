@@ -11,13 +11,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.cluster import prepare
-from tests.cluster.antrea import bed, results
+from tests.cluster.antrea import bed, results, settings
 from tests.cluster.machine import MachineError
 from tests.cluster.suite import SuiteError
 from tests.kubernetes.binaries import Unavailable
 
 # These cases cannot pass, and would wait for minutes or break the cluster. See docs/reference/conformance.md.
 EXCLUDED = (
+    "TestAntreaIPAM/testAntreaIPAMOVSFlowReplay",
     "TestConnectivity/testOVSFlowReplay",
     "TestNodePortLocal/testNPLAddPod",
     "TestNodePortLocal/testNPLMultiplePodsAgentRestart",
@@ -43,11 +44,22 @@ def parse_arguments(arguments: list[str] | None = None) -> argparse.Namespace:
     return options
 
 
-def run_tests(cluster: bed.Bed, options: argparse.Namespace) -> None:
-    pattern, _, subtests = options.focus.partition("/")
-    for test in cluster.list_tests(pattern):
-        if results.is_complete(options.results, test) and not options.again:
-            continue
+def run_suite(options: argparse.Namespace) -> None:
+    """Run the selected tests. Those for bridging mode run last, in a second cluster."""
+    program = options.upstream.resolve()
+    with bed.start(program) as cluster:
+        selected = cluster.list_tests(options.focus.partition("/")[0])
+        tests = [test for test in selected if options.again or not results.is_complete(options.results, test)]
+        bridging = [test for test in tests if settings.needs_bridging(test)]
+        run_tests(cluster, [test for test in tests if test not in bridging], options)
+    if bridging:
+        with bed.start(program, bridging=True) as cluster:
+            run_tests(cluster, bridging, options)
+
+
+def run_tests(cluster: bed.Bed, tests: list[str], options: argparse.Namespace) -> None:
+    subtests = options.focus.partition("/")[2]
+    for test in tests:
         started = datetime.now(UTC)
         log = options.results.resolve() / test / f"{started:%Y-%m-%d-%H%M%S}" / results.RUNNING
         log.parent.mkdir(parents=True)
@@ -68,8 +80,7 @@ def main() -> None:
             sys.exit(reason)
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwinds, which removes the cluster
         try:
-            with bed.start(options.upstream.resolve()) as cluster:
-                run_tests(cluster, options)
+            run_suite(options)
         except (Unavailable, MachineError, SuiteError) as problem:
             sys.exit(str(problem))
         except KeyboardInterrupt:

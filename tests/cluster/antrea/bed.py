@@ -10,57 +10,32 @@ from pathlib import Path
 
 import yaml
 
-from runtime import features
 from tests.cluster import programs
-from tests.cluster.antrea import flowvisibility, standins
+from tests.cluster.antrea import flowvisibility, outside, settings, standins
 from tests.cluster.cluster import Cluster, running
 from tests.cluster.machine import Machine
 from tests.cluster.suite import SuiteError
 from tests.kubernetes import binaries
 
 HERE = Path(__file__).parent
-# Every feature gate is on for the whole run.
-GATES = tuple(name for name, gate in features.GATES.items() if not gate.default)
-# The suite's flow tests assume these settings of the agent.
-FLOW_SETTINGS = {
-    "flowExporter": {
-        "enable": True,
-        "flowPollInterval": "1s",
-        "activeFlowExportTimeout": "2s",
-        "idleFlowExportTimeout": "1s",
-    },
-    "nodePortLocal": {"enable": True},
-}
-EXTERNAL_SERVER = "172.30.0.100"
-# The FQDN cases use public names. The cluster's DNS resolves them to addresses of the external server.
-NAMES = (
-    "github.com",
-    "docs.github.com",
-    "api.github.com",
-    "wayfair.com",
-    "stackoverflow.com",
-    "facebook.com",
-)
-HOSTS = {name: f"172.30.0.{101 + number}" for number, name in enumerate(NAMES)}
-FLAGS = (
-    "-provider=kind", "-deploy-antrea=false", "-prometheus", "-flow-visibility", "-networkpolicy-evaluation",
-)  # fmt: skip
 SYSTEM_NAMESPACES = "default,kube-system,kube-public,kube-node-lease"
-CLUSTER_SCOPED = "acnp,clustergroups,egresses,externalippools,traceflows"
+CLUSTER_SCOPED = "acnp,clustergroups,egresses,externalippools,traceflows,bgppolicies,trafficcontrols"
 
 
 @contextmanager
-def start(program: Path) -> Iterator[Bed]:
-    """Start the cluster and the external server. Raises as ``cluster.running`` does."""
-    with running(3, dict.fromkeys(GATES, True), standins.archives()) as cluster:
-        external = Machine("external", cluster.directory / "external")
-        try:
-            _replace_shim(cluster)
-            _imitate_kubeadm(cluster)
-            _start_external_server(cluster, external)
+def start(program: Path, bridging: bool = False) -> Iterator[Bed]:
+    """Start a cluster in encap or bridging mode, and the hosts around it. Raises as ``running`` does."""
+    values, network = (settings.BRIDGING, settings.BRIDGING_NETWORK) if bridging else ((), None)
+    with running(3, settings.GATES, standins.archives(), settings=values, network=network) as cluster:
+        _replace_shim(cluster)
+        _imitate_kubeadm(cluster)
+        if bridging:
+            outside.route_vlans(cluster.plane.machine)
             yield Bed(cluster, program)
-        finally:
-            external.end()
+        else:
+            with outside.web_server(cluster), outside.bgp_router(cluster) as router:
+                _resolve_public_names(cluster)
+                yield Bed(cluster, program, router)
 
 
 def _replace_shim(cluster: Cluster) -> None:
@@ -83,12 +58,8 @@ def _imitate_kubeadm(cluster: Cluster) -> None:
     cluster.kubectl("-n", "kube-system", "create", "configmap", "kubelet-config", domain)
 
 
-def _start_external_server(cluster: Cluster, machine: Machine) -> None:
-    cluster.plane.connect(machine, EXTERNAL_SERVER)
-    for address in HOSTS.values():
-        machine.run("ip", "address", "add", f"{address}/24", "dev", "eth0")
-    machine.spawn("http", programs.require("agnhost"), "netexec", "--http-port=80", "--udp-port=-1")
-    entries = "".join(f"{address} {name}\n" for name, address in HOSTS.items())
+def _resolve_public_names(cluster: Cluster) -> None:
+    entries = "".join(f"{address} {name}\n" for name, address in outside.HOSTS.items())
     corefile = (
         _read_config(cluster, "coredns")["Corefile"] + f"com:53 {{\nhosts /dev/null {{\n{entries}}}\n}}\n"
     )
@@ -116,13 +87,14 @@ def _restart(cluster: Cluster, selector: str) -> None:
 class Bed:
     """A running cluster and the suite's compiled test program."""
 
-    def __init__(self, cluster: Cluster, program: Path) -> None:
+    def __init__(self, cluster: Cluster, program: Path, *hosts: Machine) -> None:
+        """The suite can run commands on the nodes and on ``hosts``."""
         self._cluster, self._program = cluster, program
         self._config = _read_config(cluster, "antrea-config")
         self._home = cluster.directory / "home"
         self._home.mkdir()
-        for node in cluster.nodes:
-            (self._home / f"{node.name}.pid").write_text(f"{node.machine.pid}\n")
+        for machine in (*hosts, *(node.machine for node in cluster.nodes)):
+            (self._home / f"{machine.name}.pid").write_text(f"{machine.pid}\n")
         flowvisibility.write_manifests(self._home)
         self._add_agent_tools()
 
@@ -165,7 +137,7 @@ class Bed:
         levels = "/".join(f"({level})" for level in subtests.split("/"))
         self._execute(
             log, "-test.v=test2json", f"-test.run=^{test}$/{levels}", f"-test.skip={skip}",
-            f"-test.timeout={minutes}m", f"-logs-export-dir={log.parent}",
+            f"-test.timeout={minutes}m", f"-logs-export-dir={log.parent}", *settings.extra_flags(test),
         )  # fmt: skip
 
     def _reset(self, test: str) -> None:
@@ -174,9 +146,7 @@ class Bed:
         agent = yaml.safe_load(config["antrea-agent.conf"])
         # This is the default, but the suite reads the key.
         agent.setdefault("antreaProxy", {})["defaultLoadBalancerMode"] = "nat"
-        if test.startswith("TestFlow"):
-            agent |= FLOW_SETTINGS
-        config["antrea-agent.conf"] = yaml.safe_dump(agent)
+        config["antrea-agent.conf"] = yaml.safe_dump(agent | settings.agent_settings(test))
         cluster.kubectl("-n", "kube-system", "scale", "deployment/antrea-controller", "--replicas=1")
         if _read_config(cluster, "antrea-config") != config:
             _write_config(cluster, "antrea-config", config)
@@ -211,6 +181,7 @@ class Bed:
         enter = ["nsenter", "--target", str(plane.machine.pid), "--net", "--"]
         with output.open("w") as file:
             subprocess.run(
-                [*enter, self._program, *FLAGS, f"-kind.kubeconfig={plane.admin}", *flags], cwd=self._home,
-                env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file, check=False,
+                [*enter, self._program, *settings.FLAGS, f"-kind.kubeconfig={plane.admin}", *flags],
+                cwd=self._home, env=environment, stdin=subprocess.DEVNULL, stdout=file, stderr=file,
+                check=False,
             )  # fmt: skip

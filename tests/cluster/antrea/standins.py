@@ -18,11 +18,13 @@ PROGRAMS = {
     "usr/bin/agnhost": "agnhost",
     "coredns": "coredns",
     "collector": programs.COLLECTOR,
+    "usr/bin/mcjoin": programs.MCJOIN,
 }
 FILES = Path(__file__).with_name("rootfs")
 COMMANDS = {
     f"{images.SUITE}/agnhost:2.40": images.AGNHOST_COMMAND,
     "docker.io/antrea/toolbox:1.5-1": {"cmd": ["/agnhost", "pause"]},
+    "docker.io/antrea/mcjoin:v2.9": {"cmd": ["mcjoin"]},
     "docker.io/antrea/nginx:1.21.6-alpine": {"cmd": ["nginx"]},
     "docker.io/antrea/ipfix-collector:v0.17.0": {"entrypoint": ["/collector"]},
     "docker.io/coredns/coredns:1.11.3": {"entrypoint": ["/coredns"]},
