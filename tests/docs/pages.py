@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import functools
-import re
 from dataclasses import dataclass
-from pathlib import Path
 
-from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-ROOT = Path(__file__).parents[2]
-DOCS = ROOT / "docs"
+import manual.links
+from manual import DOCS as DOCS
+from manual import ROOT as ROOT
+from manual.reference.markdown import anchor as anchor
+
 PAGES = [
     "../README.md",
     "../CONTRIBUTING.md",
@@ -30,7 +30,7 @@ class Block:
 @functools.cache
 def tokens(page: str) -> list[Token]:
     """``page`` is relative to docs/, here and below."""
-    return MarkdownIt().enable("table").parse((DOCS / page).read_text())
+    return manual.links.parse((DOCS / page).read_text())
 
 
 def headings(page: str) -> list[str]:
@@ -38,14 +38,8 @@ def headings(page: str) -> list[str]:
     return [found[at + 1].content for at, token in enumerate(found) if token.type == "heading_open"]
 
 
-def anchor(heading: str) -> str:
-    """As GitHub makes it."""
-    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
-
-
 def links(page: str) -> list[str]:
-    inline = [child for token in tokens(page) for child in token.children or ()]
-    return [str(each.attrs[key]) for each in inline for key in ("href", "src") if key in each.attrs]
+    return manual.links.links(tokens(page))
 
 
 def blocks(page: str) -> list[Block]:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import ast
 import re
+from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import DOCS, PAGES, anchor, blocks, headings, links
+from manual.links import target
+from tests.docs.pages import DOCS, PAGES, ROOT, anchor, blocks, headings, links
+from tests.support import release
 
 DESIGN_PAGES = [link for link in links("architecture.md") if link.endswith("/README.md")]
 
@@ -15,10 +19,9 @@ DESIGN_PAGES = [link for link in links("architecture.md") if link.endswith("/REA
 def test_links_and_anchors_exist(page: str) -> None:
     for link in links(page):
         if "://" not in link:
-            path, _, fragment = link.partition("#")
-            target = (DOCS / page).parent / path if path else DOCS / page
-            assert target.exists(), link
-            assert not fragment or fragment in map(anchor, headings(str(target))), link
+            path, fragment = target(DOCS / page, link) or DOCS / page, link.partition("#")[2]
+            assert path.exists(), link
+            assert not fragment or fragment in map(anchor, headings(str(path))), link
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -34,8 +37,43 @@ def test_the_tests_that_the_threat_model_cites_exist() -> None:
     ] == []
 
 
-def test_the_front_page_leads_to_every_page() -> None:
-    assert set(PAGES) - {link.partition("#")[0] for link in links("README.md")} == {"README.md"}
+def is_forwarding(page: str) -> bool:
+    return (DOCS / page).read_text().startswith("This page has moved")
+
+
+def test_an_index_lists_every_page() -> None:
+    indexes = [page for page in PAGES if page.endswith("README.md") and page != "../README.md"]
+    listed = {str(target(Path(index), link)) for index in indexes for link in links(index) if "#" not in link}
+    assert {page for page in set(PAGES) - listed if not is_forwarding(page)} == {"README.md", "../README.md"}
+
+
+def printed_links(root: Path) -> set[tuple[str, str]]:
+    """Return the page and fragment of each link in messages and alerts, but not in comments or docstrings."""
+    texts = [
+        path.read_text() for name in ("alerts.yaml", "NOTES.txt") for path in root.glob(f"deploy/**/{name}")
+    ]
+    packages = [
+        path.parent for path in root.glob("*/__init__.py") if path.parent.name not in release.NOT_INSTALLED
+    ]
+    for source in (path.read_text() for package in packages for path in package.rglob("*.py")):
+        if "docs/" in source:
+            nodes = list(ast.walk(ast.parse(source)))
+            docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+            texts += [
+                str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings
+            ]
+    return set(re.findall(r"(?<!/)docs/([\w/-]+\.md)#?([\w-]*)", " ".join(texts)))
+
+
+@pytest.mark.parametrize("commit", [release.V0_1_0, release.V0_2_0, None], ids=["0.1.0", "0.2.0", "checkout"])
+def test_links_in_messages_and_alerts_lead_to_a_page(commit) -> None:
+    if commit and (reason := release.why_not(commit)):
+        pytest.skip(reason)
+    printed = printed_links(release.source(commit) if commit else ROOT)
+    assert printed
+    for page, fragment in printed:
+        assert fragment in ("", *map(anchor, headings(page))), (page, fragment)
+        assert commit or not is_forwarding(page), page
 
 
 def test_the_contents_of_the_reference_are_complete() -> None:
