@@ -23,7 +23,7 @@ def _no_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_readmes_command_renders_without_a_cluster(capsys: pytest.CaptureFixture[str]) -> None:
-    command = code("../README.md", "Quick start")[1].splitlines()[-1].split()
+    command = code("../README.md", "Quick start")[0].splitlines()[-1].split()
     assert run([*command, "--dry-run", "--flows"]) == 0
     objects = list(yaml.load_all(capsys.readouterr().out, yaml.CSafeLoader))
     workloads = [each for each in objects if each["kind"] in ("Deployment", "DaemonSet")]
