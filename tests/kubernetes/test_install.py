@@ -120,7 +120,7 @@ def test_upgrades_keep_settings_and_uninstall_keeps_policies(
     assert generations() == [before[0] + 1, before[1]], "only the agents' file has changed"
     assert yaml.safe_load(kube.get(CONFIG)["data"]["antrea-agent.conf"]) == {
         "tunnelType": "vxlan",
-        "trafficEncapMode": "hybrid",
+        "auditLogging": {"maxSize": 100},
         "featureGates": {"FlowExporter": True, "NodeNetworkPolicy": True},
         "flowExporter": {"enable": True, "flowCollectorAddr": "flow-aggregator/flow-aggregator:14739:grpc"},
     }
