@@ -12,7 +12,7 @@ TIER = $(PYTEST) --tier $@ $(if $(SOAK),,-m "not soak")
 # would be left to a single worker at the end.
 WORKERS = --dist loadgroup --no-loadscope-reorder -n
 # The longest tiers start first, so that no core is idle at the end.
-FIRST_TIERS = unit lint types packets
+FIRST_TIERS = unit lint types docs packets
 OTHER_TIERS = kernel scenarios cluster kubernetes daemons runners failover
 
 .PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
@@ -62,7 +62,12 @@ lint: setup
 	.venv/bin/lint-imports
 
 types: setup
-	.venv/bin/mypy compat apis computation apiserver runtime client controller agent aggregator antctl lab multicluster openapi
+	.venv/bin/mypy compat apis computation apiserver runtime client controller agent aggregator antctl lab multicluster openapi manual
+
+# The manual as a site, in build/site. A broken link fails the build.
+docs:
+	@tools/setup --no-root --docs
+	$(PY) -m manual.site
 
 unit: setup
 	$(TIER) $(WORKERS) auto $(PYTEST_ARGS)
@@ -141,6 +146,7 @@ generate: setup
 	$(PY) -m openapi.generate
 	$(PY) -m deploy.helm.generate
 	$(PY) -m tests.combinations.page
+	$(PY) -m manual.reference
 
 # Locks the image's Python packages at the versions of tools/constraints.txt, with the hashes for all architectures.
 lock: setup

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [lint, types, unit, packets, daemons, scenarios, failover, runners, kernel, kubernetes, cluster]
+        tier: [lint, types, docs, unit, packets, daemons, scenarios, failover, runners, kernel, kubernetes, cluster]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests need root on Debian 12, and create network namespaces, cgroups and overlay mounts.

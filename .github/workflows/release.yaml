@@ -58,3 +58,28 @@ jobs:
           (cd dist && sha256sum -- *) >SHA256SUMS
           gh release create "$GITHUB_REF_NAME" dist/* SHA256SUMS --verify-tag \
             --notes "Read [the changelog]($SOURCE/blob/$GITHUB_REF_NAME/CHANGELOG.md) before you upgrade."
+
+  build-site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.11"}
+      - run: PYTHON=python make docs
+      - uses: actions/upload-pages-artifact@v5
+        with: {path: build/site}
+
+  publish-site:
+    needs: [release, build-site]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: {pages: write, id-token: write}
+    environment:
+      name: github-pages
+      url: ${{ steps.pages.outputs.page_url }}
+    steps:
+      - id: pages
+        uses: actions/deploy-pages@v5

@@ -45,7 +45,7 @@ def checkout(tmp_path: Path) -> Path:
     """One module and its test, committed to main."""
     if not shutil.which("git"):
         pytest.skip("`make quick` needs git, which is not installed")
-    for package in ("shop", "openapi", "deploy", "benchmarks", "tests"):
+    for package in ("shop", "openapi", "deploy", "benchmarks", "manual", "tests"):
         (tmp_path / package).mkdir()
         (tmp_path / package / "__init__.py").touch()
     (tmp_path / "pyproject.toml").write_text('[tool.importlinter]\nroot_packages = ["shop"]\n')

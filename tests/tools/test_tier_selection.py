@@ -110,6 +110,6 @@ def tiers_of(*targets):
 def test_makefile_and_workflow_run_every_tier_once():
     workflow = yaml.safe_load((ROOT / ".github/workflows/ci.yaml").read_text())
     assert "vm" in tiers_of("release-check")
-    expected = sorted({*TIERS, "lint", "types"} - {"vm"})
+    expected = sorted({*TIERS, "lint", "types", "docs"} - {"vm"})
     assert sorted(workflow["jobs"]["test"]["strategy"]["matrix"]["tier"]) == expected
     assert tiers_of("test", "test-rest") == tiers_of("test-all") == tiers_of("test", "SOAK=1") == expected
