@@ -102,26 +102,26 @@ spec:
             type: object
             properties:
               networkPolicyNum:
-                description: Internal NetworkPolicies.
+                description: Number of computed policies of all kinds.
                 type: integer
                 format: int32
               addressGroupNum:
-                description: AddressGroups.
+                description: Number of AddressGroups.
                 type: integer
                 format: int32
               appliedToGroupNum:
-                description: AppliedToGroups.
+                description: Number of AppliedToGroups.
                 type: integer
                 format: int32
           localPodNum:
-            description: Pods on the Node.
+            description: Number of Pods on the Node.
             type: integer
             format: int32
           agentConditions:
             description: Health of the agent.
             type: array
             items:
-              description: One aspect of the health.
+              description: A condition.
               type: object
               required:
               - type
@@ -129,7 +129,7 @@ spec:
               - lastHeartbeatTime
               properties:
                 type:
-                  description: Aspect.
+                  description: Type of the condition.
                   type: string
                   enum:
                   - AgentHealthy
@@ -149,14 +149,14 @@ spec:
                   - 'False'
                   - Unknown
                 lastHeartbeatTime:
-                  description: When this was last confirmed.
+                  description: When the condition was last reported.
                   type: string
                   format: date-time
                 reason:
-                  description: Cause, in one word.
+                  description: Machine-readable reason for the status.
                   type: string
                 message:
-                  description: Cause, for people.
+                  description: Human-readable explanation of the status.
                   type: string
           apiPort:
             description: Port of the agent's API.
@@ -168,7 +168,7 @@ spec:
             type: string
             format: byte
           nodePortLocalPortRange:
-            description: Ports for NodePortLocal.
+            description: Range of Node ports that NodePortLocal allocates from.
             type: string
           networkInfo:
             description: Network of the Node.
@@ -178,17 +178,17 @@ spec:
                 description: Interface that carries traffic between Nodes.
                 type: string
               transportInterfaceMTU:
-                description: MTU of that interface.
+                description: MTU of the transport interface, in bytes.
                 type: integer
                 minimum: 0
                 format: int32
               podMTU:
-                description: MTU of Pods' interfaces.
+                description: MTU of Pod interfaces, in bytes.
                 type: integer
                 minimum: 0
                 format: int32
               transportInterfaceIPs:
-                description: Addresses of that interface, one of a family.
+                description: Addresses of the transport interface, one for each IP family.
                 type: array
                 maxItems: 2
                 items:

@@ -106,26 +106,26 @@ spec:
             type: object
             properties:
               networkPolicyNum:
-                description: Internal NetworkPolicies.
+                description: Number of computed policies of all kinds.
                 type: integer
                 format: int32
               addressGroupNum:
-                description: AddressGroups.
+                description: Number of AddressGroups.
                 type: integer
                 format: int32
               appliedToGroupNum:
-                description: AppliedToGroups.
+                description: Number of AppliedToGroups.
                 type: integer
                 format: int32
           connectedAgentNum:
-            description: Agents that are connected.
+            description: Number of connected agents.
             type: integer
             format: int32
           controllerConditions:
             description: Health of the controller.
             type: array
             items:
-              description: One aspect of the health.
+              description: A condition.
               type: object
               required:
               - type
@@ -133,7 +133,7 @@ spec:
               - lastHeartbeatTime
               properties:
                 type:
-                  description: Aspect.
+                  description: Type of the condition.
                   type: string
                   enum:
                   - ControllerHealthy
@@ -145,14 +145,14 @@ spec:
                   - 'False'
                   - Unknown
                 lastHeartbeatTime:
-                  description: When this was last confirmed.
+                  description: When the condition was last reported.
                   type: string
                   format: date-time
                 reason:
-                  description: Cause, in one word.
+                  description: Machine-readable reason for the status.
                   type: string
                 message:
-                  description: Cause, for people.
+                  description: Human-readable explanation of the status.
                   type: string
           apiPort:
             description: Port of the controller's API.

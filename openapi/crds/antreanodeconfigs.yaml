@@ -20,7 +20,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Configuration of Nodes chosen by their labels. The oldest that matches a Node applies.
+        description: Configures the secondary network bridge of selected Nodes. If several select a Node, the oldest
+          applies.
         type: object
         required:
         - spec
@@ -32,14 +33,14 @@ spec:
             - nodeSelector
             properties:
               nodeSelector:
-                description: Nodes that this applies to.
+                description: Selects the Nodes to configure.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -54,17 +55,18 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               secondaryNetwork:
-                description: Networks besides the Pods' own.
+                description: Settings for secondary networks.
                 type: object
                 properties:
                   ovsBridges:
@@ -109,14 +111,15 @@ spec:
                                 maxLength: 15
                                 pattern: ^[a-zA-Z0-9._-]+$
                               allowedVLANs:
-                                description: 'VLANs that the interface carries: 7, 100-200.'
+                                description: 'VLAN IDs or ranges up to 4094 that the interface carries, such as
+                                  `100-200`. Include `0` for untagged networks. Default: all.'
                                 type: array
                                 items:
                                   type: string
                                   pattern: ^((?:[0-9]{1,3}|[1-3][0-9]{3}|40[0-8][0-9]|409[0-4])|(?:[0-9]{1,3}|[1-3][0-9]{3}|40[0-8][0-9]|409[0-4])-(?:[0-9]{1,3}|[1-3][0-9]{3}|40[0-8][0-9]|409[0-4]))$
                                 x-kubernetes-list-type: set
                         enableMulticastSnooping:
-                          description: Whether the bridge learns multicast members.
+                          description: Enables multicast snooping on the bridge.
                           type: boolean
                           default: false
     additionalPrinterColumns:

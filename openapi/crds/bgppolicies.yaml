@@ -16,7 +16,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: What Nodes advertise over BGP, and to whom. The oldest that matches a Node applies.
+        description: Makes Nodes advertise Service, Egress and Pod addresses to BGP peers. If several select a Node,
+          the oldest applies. Requires the feature gate BGPPolicy.
         type: object
         required:
         - spec
@@ -29,14 +30,14 @@ spec:
             - localASN
             properties:
               nodeSelector:
-                description: Nodes that this applies to.
+                description: Selects the Nodes to configure.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -51,23 +52,24 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               localASN:
-                description: Autonomous system of the Nodes.
+                description: AS number of the Nodes; in a confederation, their member AS.
                 type: integer
                 minimum: 1
                 maximum: 4294967294
                 format: int64
               listenPort:
-                description: BGP port of the Nodes.
+                description: TCP port on which the Nodes accept BGP sessions.
                 type: integer
                 minimum: 1
                 maximum: 65535
@@ -78,13 +80,13 @@ spec:
                 type: object
                 properties:
                   identifier:
-                    description: Number of the confederation.
+                    description: AS number that peers outside the confederation see.
                     type: integer
                     minimum: 1
                     maximum: 4294967294
                     format: int64
                   memberASNs:
-                    description: Autonomous systems of the confederation.
+                    description: AS numbers of the confederation's other members.
                     type: array
                     items:
                       type: integer
@@ -92,15 +94,15 @@ spec:
                       maximum: 4294967294
                       format: int64
               advertisements:
-                description: What is advertised.
+                description: 'Addresses to advertise. Default: none.'
                 type: object
                 properties:
                   service:
-                    description: Advertise addresses of Services.
+                    description: Advertises Service addresses.
                     type: object
                     properties:
                       ipTypes:
-                        description: Addresses of Services that are advertised.
+                        description: Types of Service addresses to advertise.
                         type: array
                         items:
                           type: string
@@ -109,13 +111,13 @@ spec:
                           - LoadBalancerIP
                           - ExternalIP
                   pod:
-                    description: Advertise the Node's Pod subnets, if present.
+                    description: Set to `{}` to advertise the Node's Pod CIDRs.
                     type: object
                   egress:
-                    description: Advertise Egress addresses of the Node, if present.
+                    description: Set to `{}` to advertise the Egress IPs that the Node holds.
                     type: object
               bgpPeers:
-                description: BGP peers.
+                description: Routers that each selected Node peers with.
                 type: array
                 items:
                   description: A router.
@@ -138,13 +140,13 @@ spec:
                       format: int32
                       default: 179
                     asn:
-                      description: Autonomous system of the peer.
+                      description: AS number of the peer. If it equals `localASN`, the session is iBGP.
                       type: integer
                       minimum: 1
                       maximum: 4294967294
                       format: int64
                     multihopTTL:
-                      description: Hops that the peer may be away.
+                      description: TTL of BGP packets. An eBGP peer outside the Node's subnets needs 2 or more.
                       type: integer
                       minimum: 1
                       maximum: 255
@@ -161,13 +163,14 @@ spec:
                       description: 'Whether to offer graceful restart. Default: true.'
                       type: boolean
                     holdTimeSeconds:
-                      description: 'Silence that ends the session. Default: 90.'
+                      description: 'Time without a message after which the session ends. Default: 90.'
                       type: integer
                       minimum: 3
                       maximum: 65535
                       format: int32
                     keepaliveIntervalSeconds:
-                      description: 'Must be below the hold time. Default: a third of it.'
+                      description: 'Interval between keepalives; ignored unless it is below `holdTimeSeconds`. Default:
+                        a third of the negotiated hold time.'
                       type: integer
                       minimum: 1
                       maximum: 65534
@@ -185,7 +188,7 @@ spec:
                       maximum: 3600
                       format: int32
                     bfd:
-                      description: Bidirectional Forwarding Detection.
+                      description: Bidirectional Forwarding Detection. Off by default.
                       type: object
                       required:
                       - enabled
@@ -194,13 +197,13 @@ spec:
                           description: Whether to use BFD.
                           type: boolean
                         minReceiveIntervalMilliseconds:
-                          description: 'Interval of the peer''s packets. Default: 300.'
+                          description: 'Minimum interval between the peer''s BFD packets. Default: 300.'
                           type: integer
                           minimum: 10
                           maximum: 60000
                           format: int32
                         minTransmitIntervalMilliseconds:
-                          description: 'Interval of the Node''s packets. Default: 300.'
+                          description: 'Minimum interval between the Node''s BFD packets. Default: 300.'
                           type: integer
                           minimum: 10
                           maximum: 60000
@@ -219,7 +222,8 @@ spec:
                 - enabled
                 properties:
                   enabled:
-                    description: 'True: on any NoSchedule or NoExecute taint. False: never.'
+                    description: If true, a Node withdraws the routes while it has a NoSchedule or NoExecute taint
+                      that is not tolerated. If false, neither taints nor cordoning withdraw them.
                     type: boolean
                   tolerations:
                     description: Taints to ignore.
@@ -229,10 +233,10 @@ spec:
                       type: object
                       properties:
                         key:
-                          description: Key of the taint. Empty with Exists matches all.
+                          description: Key of the taint. With `Exists`, an empty key matches all taints.
                           type: string
                         operator:
-                          description: 'Default: Equal.'
+                          description: 'How the taint''s value is compared. Default: `Equal`.'
                           type: string
                           enum:
                           - Equal

@@ -21,7 +21,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: The source address with which Pods' traffic leaves the cluster.
+        description: Sets the source IP of traffic from selected Pods that leaves the cluster.
         type: object
         required:
         - spec
@@ -44,18 +44,18 @@ spec:
             - appliedTo
             properties:
               appliedTo:
-                description: Pods that use this Egress.
+                description: Pods that use this Egress. Set one or both selectors; `{}` selects no Pods.
                 type: object
                 properties:
                   podSelector:
-                    description: Pods, in all Namespaces unless some are selected.
+                    description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -70,26 +70,27 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         additionalProperties:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   namespaceSelector:
-                    description: Namespaces in which Pods are selected.
+                    description: Selects Namespaces. On its own, it selects all of their Pods.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -104,25 +105,29 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         additionalProperties:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
               egressIP:
-                description: Source address that the traffic gets.
+                description: 'Source IP of the traffic. With `externalIPPool`, it must be in that pool, and is allocated
+                  if absent. Without a pool there is no failover: assign the IP to a Node yourself, or use a Node''s
+                  own. Loopback, multicast and IPv6 link-local addresses, and 169.254.0.240/28, are not assigned.'
                 type: string
                 oneOf:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses, paired by index with externalIPPools.
+                description: Up to 16 distinct source IPs of either family, paired by index with `externalIPPools`.
+                  An empty or missing entry is allocated from its pool. Without pools, assign the IPs to Nodes yourself.
                 type: array
                 items:
                   type: string
@@ -131,15 +136,17 @@ spec:
                   - format: ipv4
                   - format: ipv6
               externalIPPool:
-                description: ExternalIPPool that the address belongs to.
+                description: Name of the ExternalIPPool that provides the IP and its Nodes.
                 type: string
               externalIPPools:
-                description: The ExternalIPPool of each address. A pool can be repeated.
+                description: The ExternalIPPool of each entry of `egressIPs`. Repeat a pool to get several IPs from
+                  it.
                 type: array
                 items:
                   type: string
               bandwidth:
-                description: Limit for the traffic of all Pods that share an address.
+                description: Rate limit for each Egress IP, shared by all of its Pods. Ignored without the agents'
+                  feature gate EgressTrafficShaping.
                 type: object
                 required:
                 - rate
@@ -149,21 +156,22 @@ spec:
                     description: 'Bits per second, as a quantity: 500k, 10M, 1Gi.'
                     type: string
                   burst:
-                    description: Bits that may pass at once, as a quantity.
+                    description: Size of a burst in bits, as a quantity.
                     type: string
               destinations:
-                description: Destinations that the Egress applies to; all by default. The longest prefix wins.
+                description: 'Destinations that the Egress applies to: 1 to 100 CIDRs, including exceptions. Among
+                  a Pod''s Egresses, the longest matching prefix wins. Default: all destinations.'
                 type: array
                 items:
                   description: A destination network.
                   type: object
                   properties:
                     cidr:
-                      description: The addresses, as address/prefix length.
+                      description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                       type: string
                       format: cidr
                     except:
-                      description: Ranges inside cidr that are left out.
+                      description: Smaller ranges inside `cidr` to exclude.
                       type: array
                       items:
                         type: string
@@ -171,20 +179,21 @@ spec:
                   required:
                   - cidr
               strictEnforcement:
-                description: Drop the traffic while the Egress has no working address.
+                description: 'Drops the traffic while the Egress has no working address, instead of using another
+                  Egress or the Node''s address. Default: `false`.'
                 type: boolean
           status:
-            description: Where the traffic leaves.
+            description: The Egress IPs and their Nodes.
             type: object
             properties:
               egressNode:
                 description: Node that has the address.
                 type: string
               egressIP:
-                description: Address in use. With egressIPs, the first that is on a Node.
+                description: Address in use. With `egressIPs`, the first that is on a Node.
                 type: string
               assignments:
-                description: The state of each of egressIPs.
+                description: State of each entry of `egressIPs`.
                 type: array
                 items:
                   description: An address.
@@ -200,12 +209,12 @@ spec:
                       description: Why no Node has the address.
                       type: string
               allocatedIPs:
-                description: Those of egressIPs that their pools have allocated to this Egress.
+                description: Entries of `egressIPs` that are allocated from their pools.
                 type: array
                 items:
                   type: string
               cloudRefusedIPs:
-                description: Those of egressIPs that the cloud does not deliver to their Node.
+                description: Entries of `egressIPs` that the cloud does not route to their Node.
                 type: array
                 items:
                   type: string
@@ -213,20 +222,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: IPAllocated, IPAssigned, Overruled.'
+                      description: 'Type of the condition: IPAllocated, IPAssigned, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
@@ -250,7 +259,7 @@ spec:
     deprecationWarning: crd.antrea.io/v1alpha2 Egress is deprecated; use crd.antrea.io/v1beta1 Egress
     schema:
       openAPIV3Schema:
-        description: The source address with which Pods' traffic leaves the cluster.
+        description: Sets the source IP of traffic from selected Pods that leaves the cluster.
         type: object
         required:
         - spec
@@ -273,18 +282,18 @@ spec:
             - appliedTo
             properties:
               appliedTo:
-                description: Pods that use this Egress.
+                description: Pods that use this Egress. Set one or both selectors; `{}` selects no Pods.
                 type: object
                 properties:
                   podSelector:
-                    description: Pods, in all Namespaces unless some are selected.
+                    description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -299,26 +308,27 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         additionalProperties:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   namespaceSelector:
-                    description: Namespaces in which Pods are selected.
+                    description: Selects Namespaces. On its own, it selects all of their Pods.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -333,25 +343,29 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         additionalProperties:
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
               egressIP:
-                description: Source address that the traffic gets.
+                description: 'Source IP of the traffic. With `externalIPPool`, it must be in that pool, and is allocated
+                  if absent. Without a pool there is no failover: assign the IP to a Node yourself, or use a Node''s
+                  own. Loopback, multicast and IPv6 link-local addresses, and 169.254.0.240/28, are not assigned.'
                 type: string
                 oneOf:
                 - format: ipv4
                 - format: ipv6
               egressIPs:
-                description: Several source addresses, paired by index with externalIPPools.
+                description: Up to 16 distinct source IPs of either family, paired by index with `externalIPPools`.
+                  An empty or missing entry is allocated from its pool. Without pools, assign the IPs to Nodes yourself.
                 type: array
                 items:
                   type: string
@@ -360,15 +374,17 @@ spec:
                   - format: ipv4
                   - format: ipv6
               externalIPPool:
-                description: ExternalIPPool that the address belongs to.
+                description: Name of the ExternalIPPool that provides the IP and its Nodes.
                 type: string
               externalIPPools:
-                description: The ExternalIPPool of each address. A pool can be repeated.
+                description: The ExternalIPPool of each entry of `egressIPs`. Repeat a pool to get several IPs from
+                  it.
                 type: array
                 items:
                   type: string
               bandwidth:
-                description: Limit for the traffic of all Pods that share an address.
+                description: Rate limit for each Egress IP, shared by all of its Pods. Ignored without the agents'
+                  feature gate EgressTrafficShaping.
                 type: object
                 required:
                 - rate
@@ -378,21 +394,22 @@ spec:
                     description: 'Bits per second, as a quantity: 500k, 10M, 1Gi.'
                     type: string
                   burst:
-                    description: Bits that may pass at once, as a quantity.
+                    description: Size of a burst in bits, as a quantity.
                     type: string
               destinations:
-                description: Destinations that the Egress applies to; all by default. The longest prefix wins.
+                description: 'Destinations that the Egress applies to: 1 to 100 CIDRs, including exceptions. Among
+                  a Pod''s Egresses, the longest matching prefix wins. Default: all destinations.'
                 type: array
                 items:
                   description: A destination network.
                   type: object
                   properties:
                     cidr:
-                      description: The addresses, as address/prefix length.
+                      description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                       type: string
                       format: cidr
                     except:
-                      description: Ranges inside cidr that are left out.
+                      description: Smaller ranges inside `cidr` to exclude.
                       type: array
                       items:
                         type: string
@@ -400,20 +417,21 @@ spec:
                   required:
                   - cidr
               strictEnforcement:
-                description: Drop the traffic while the Egress has no working address.
+                description: 'Drops the traffic while the Egress has no working address, instead of using another
+                  Egress or the Node''s address. Default: `false`.'
                 type: boolean
           status:
-            description: Where the traffic leaves.
+            description: The Egress IPs and their Nodes.
             type: object
             properties:
               egressNode:
                 description: Node that has the address.
                 type: string
               egressIP:
-                description: Address in use. With egressIPs, the first that is on a Node.
+                description: Address in use. With `egressIPs`, the first that is on a Node.
                 type: string
               assignments:
-                description: The state of each of egressIPs.
+                description: State of each entry of `egressIPs`.
                 type: array
                 items:
                   description: An address.
@@ -429,12 +447,12 @@ spec:
                       description: Why no Node has the address.
                       type: string
               allocatedIPs:
-                description: Those of egressIPs that their pools have allocated to this Egress.
+                description: Entries of `egressIPs` that are allocated from their pools.
                 type: array
                 items:
                   type: string
               cloudRefusedIPs:
-                description: Those of egressIPs that the cloud does not deliver to their Node.
+                description: Entries of `egressIPs` that the cloud does not route to their Node.
                 type: array
                 items:
                   type: string
@@ -442,20 +460,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: IPAllocated, IPAssigned, Overruled.'
+                      description: 'Type of the condition: IPAllocated, IPAssigned, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

@@ -20,7 +20,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Something outside the cluster that policies can select by its labels.
+        description: A workload outside the cluster that policies can select by its labels. The controller creates
+          one for each ExternalNode.
         type: object
         properties:
           spec:
@@ -35,7 +36,7 @@ spec:
                   type: object
                   properties:
                     ip:
-                      description: Address.
+                      description: IP address.
                       type: string
                       oneOf:
                       - format: ipv4
@@ -44,7 +45,7 @@ spec:
                       description: Name of the endpoint.
                       type: string
               ports:
-                description: Ports that have names.
+                description: Named ports that policy rules can refer to.
                 type: array
                 items:
                   description: One port.
@@ -64,5 +65,5 @@ spec:
                       description: Name of the port.
                       type: string
               externalNode:
-                description: ExternalNode that the entity is an interface of.
+                description: Name of the ExternalNode whose agent enforces the entity's policies.
                 type: string

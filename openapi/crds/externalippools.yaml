@@ -34,10 +34,12 @@ spec:
             - nodeSelector
             properties:
               ipRanges:
-                description: Ranges that addresses are taken from.
+                description: Ranges to allocate from. They cannot overlap each other or another ExternalIPPool.
+                  You can add ranges, but not change or remove them. The first and last address of a `cidr` are
+                  not allocated, so write a single address as `start` and `end`.
                 type: array
                 items:
-                  description: Either cidr, or start and end.
+                  description: A range of addresses.
                   type: object
                   oneOf:
                   - required:
@@ -47,7 +49,7 @@ spec:
                     - end
                   properties:
                     cidr:
-                      description: The range as address/prefix length.
+                      description: The range as a CIDR, such as `192.0.2.0/24`.
                       type: string
                       format: cidr
                     start:
@@ -57,43 +59,44 @@ spec:
                       - format: ipv4
                       - format: ipv6
                     end:
-                      description: Last address of the range.
+                      description: Last address of the range, inclusive.
                       type: string
                       oneOf:
                       - format: ipv4
                       - format: ipv6
               subnetInfo:
-                description: Subnet of the addresses, where it is not that of the Nodes.
+                description: Subnet of the Egress IPs, if it differs from the Nodes' subnet. It must contain all
+                  ranges. Requires the feature gate EgressSeparateSubnet.
                 type: object
                 required:
                 - gateway
                 - prefixLength
                 properties:
                   gateway:
-                    description: Router of the subnet.
+                    description: Gateway of the subnet.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
                   prefixLength:
-                    description: Length of the subnet's prefix.
+                    description: Prefix length of the subnet; at most 31 for IPv4.
                     type: integer
                     minimum: 1
                     maximum: 127
                   vlan:
-                    description: VLAN of the subnet; 0 is none.
+                    description: 'VLAN ID of the subnet. Default: 0, which means untagged.'
                     type: integer
                     minimum: 0
                     maximum: 4094
               nodeSelector:
-                description: Nodes that may hold addresses of the pool.
+                description: Selects the Nodes that can hold the pool's addresses.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -108,19 +111,20 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     additionalProperties:
                       type: string
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
           status:
-            description: How the pool is used.
+            description: The observed state.
             type: object
             properties:
               usage:
@@ -128,10 +132,10 @@ spec:
                 type: object
                 properties:
                   total:
-                    description: Allocatable addresses.
+                    description: Number of allocatable addresses.
                     type: integer
                   used:
-                    description: Allocated addresses.
+                    description: Number of allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total
@@ -165,10 +169,12 @@ spec:
             - nodeSelector
             properties:
               ipRanges:
-                description: Ranges that addresses are taken from.
+                description: Ranges to allocate from. They cannot overlap each other or another ExternalIPPool.
+                  You can add ranges, but not change or remove them. The first and last address of a `cidr` are
+                  not allocated, so write a single address as `start` and `end`.
                 type: array
                 items:
-                  description: Either cidr, or start and end.
+                  description: A range of addresses.
                   type: object
                   oneOf:
                   - required:
@@ -178,7 +184,7 @@ spec:
                     - end
                   properties:
                     cidr:
-                      description: The range as address/prefix length.
+                      description: The range as a CIDR, such as `192.0.2.0/24`.
                       type: string
                       format: cidr
                     start:
@@ -188,43 +194,44 @@ spec:
                       - format: ipv4
                       - format: ipv6
                     end:
-                      description: Last address of the range.
+                      description: Last address of the range, inclusive.
                       type: string
                       oneOf:
                       - format: ipv4
                       - format: ipv6
               subnetInfo:
-                description: Subnet of the addresses, where it is not that of the Nodes.
+                description: Subnet of the Egress IPs, if it differs from the Nodes' subnet. It must contain all
+                  ranges. Requires the feature gate EgressSeparateSubnet.
                 type: object
                 required:
                 - gateway
                 - prefixLength
                 properties:
                   gateway:
-                    description: Router of the subnet.
+                    description: Gateway of the subnet.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
                   prefixLength:
-                    description: Length of the subnet's prefix.
+                    description: Prefix length of the subnet; at most 31 for IPv4.
                     type: integer
                     minimum: 1
                     maximum: 127
                   vlan:
-                    description: VLAN of the subnet; 0 is none.
+                    description: 'VLAN ID of the subnet. Default: 0, which means untagged.'
                     type: integer
                     minimum: 0
                     maximum: 4094
               nodeSelector:
-                description: Nodes that may hold addresses of the pool.
+                description: Selects the Nodes that can hold the pool's addresses.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -239,19 +246,20 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     additionalProperties:
                       type: string
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
           status:
-            description: How the pool is used.
+            description: The observed state.
             type: object
             properties:
               usage:
@@ -259,10 +267,10 @@ spec:
                 type: object
                 properties:
                   total:
-                    description: Allocatable addresses.
+                    description: Number of allocatable addresses.
                     type: integer
                   used:
-                    description: Allocated addresses.
+                    description: Number of allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total

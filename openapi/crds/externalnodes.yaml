@@ -41,7 +41,7 @@ spec:
                   type: object
                   properties:
                     ips:
-                      description: Addresses of the interface.
+                      description: Addresses of the interface. Without them, the condition Valid is False.
                       type: array
                       minItems: 1
                       items:
@@ -50,7 +50,7 @@ spec:
                         - format: ipv4
                         - format: ipv6
                     name:
-                      description: Name of the interface.
+                      description: Name of the interface, such as `eth0`.
                       type: string
           status:
             description: The observed state.
@@ -60,20 +60,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Valid, InterfaceReady.'
+                      description: 'Type of the condition: Valid, InterfaceReady.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

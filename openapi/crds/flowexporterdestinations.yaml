@@ -20,7 +20,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Where agents send records of connections.
+        description: A collector to which agents export flow records. Requires the feature gate FlowExporter.
         type: object
         required:
         - spec
@@ -33,11 +33,11 @@ spec:
             - protocol
             properties:
               address:
-                description: Host and port; the host may be namespace/service.
+                description: The collector, as `HOST:PORT` or `NAMESPACE/SERVICE:PORT`.
                 type: string
                 pattern: ^.+:[0-9]+$
               protocol:
-                description: How flows are sent.
+                description: Export protocol.
                 type: object
                 oneOf:
                 - required:
@@ -46,7 +46,7 @@ spec:
                   - grpc
                 properties:
                   ipfix:
-                    description: IPFIX.
+                    description: Sends IPFIX records.
                     type: object
                     required:
                     - transport
@@ -59,14 +59,14 @@ spec:
                         - udp
                         - tls
                   grpc:
-                    description: The FlowAggregator's gRPC service, over TLS.
+                    description: Set to `{}` to send to the flow aggregator with gRPC over TLS.
                     type: object
               filter:
-                description: Which flows are sent.
+                description: Restricts the exported flows.
                 type: object
                 properties:
                   protocols:
-                    description: Protocols; all if absent.
+                    description: 'Protocols of the connections to export. Default: all.'
                     type: array
                     items:
                       type: string
@@ -87,24 +87,25 @@ spec:
                 format: int32
                 default: 15
               tlsConfig:
-                description: How the connection is protected.
+                description: TLS settings. Required for `grpc`, and for `ipfix` with the transport `tls`.
                 type: object
                 required:
                 - caConfigMap
                 properties:
                   minTLSVersion:
-                    description: Oldest version of TLS.
+                    description: Minimum TLS version for IPFIX. gRPC accepts 1.2 and 1.3.
                     type: string
                     enum:
                     - VersionTLS12
                     - VersionTLS13
                     default: VersionTLS12
                   serverName:
-                    description: Name that the server's certificate must have.
+                    description: 'Name that the server''s certificate must have. Default: `NAME.NAMESPACE.svc` for
+                      a Service, otherwise the host of `address`.'
                     type: string
                     minLength: 1
                   caConfigMap:
-                    description: ConfigMap with ca.crt.
+                    description: ConfigMap with the CA certificate in `ca.crt`. Agents need permission to get it.
                     type: object
                     required:
                     - name
@@ -119,7 +120,8 @@ spec:
                         type: string
                         minLength: 1
                   clientSecret:
-                    description: Secret with tls.crt and tls.key.
+                    description: Secret with a client certificate in `tls.crt` and `tls.key`. Agents need permission
+                      to get it.
                     type: object
                     required:
                     - name

@@ -18,22 +18,23 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Workloads or addresses of a Namespace under a name that policies use.
+        description: A named set of workloads or IP ranges for the Antrea NetworkPolicies of its Namespace.
         type: object
         properties:
           spec:
-            description: One way of selecting, or a Namespace selector with one for Pods or ExternalEntities.
+            description: The members. Set one field, or `namespaceSelector` with either `podSelector` or `externalEntitySelector`.
+              An empty spec selects all Pods of the Namespace.
             type: object
             properties:
               podSelector:
-                description: Pods.
+                description: Selects Pods in the Group's Namespace, or in those of `namespaceSelector`.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -48,23 +49,24 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               namespaceSelector:
-                description: Namespaces in which members are selected.
+                description: Selects the Namespaces of the members. On its own, it selects all of their Pods.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -79,23 +81,24 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               externalEntitySelector:
-                description: ExternalEntities.
+                description: Selects ExternalEntities in the Group's Namespace, or in those of `namespaceSelector`.
                 type: object
                 properties:
                   matchExpressions:
-                    description: Conditions that must all hold.
+                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                     type: array
                     items:
-                      description: One condition on a label.
+                      description: A requirement for one label.
                       type: object
                       properties:
                         key:
@@ -110,33 +113,35 @@ spec:
                           - Exists
                           - DoesNotExist
                         values:
-                          description: Values for In and NotIn.
+                          description: Label values. `In` and `NotIn` need at least one; the other operators take
+                            none.
                           type: array
                           items:
                             type: string
                   matchLabels:
-                    description: Labels that must all be there.
+                    description: Labels that an object must have, with these values.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
               ipBlocks:
-                description: Ranges of addresses.
+                description: IP ranges, either all unicast or all multicast. They have no effect in `appliedTo`.
                 type: array
                 items:
                   description: A range of addresses.
                   type: object
                   properties:
                     cidr:
-                      description: The addresses, as address/prefix length.
+                      description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                       type: string
                       format: cidr
                     except:
-                      description: Ranges inside cidr that are left out.
+                      description: Smaller ranges inside `cidr` to exclude.
                       type: array
                       items:
                         type: string
                         format: cidr
               serviceReference:
-                description: Service whose endpoints are selected.
+                description: Selects the Pods that match this Service's selector. A Service without a selector has
+                  no members. In a Group, the Namespace defaults to the Group's.
                 type: object
                 properties:
                   name:
@@ -146,7 +151,7 @@ spec:
                     description: Namespace of the Service.
                     type: string
               childGroups:
-                description: Groups whose members this one has too. They have no children themselves.
+                description: Names of Groups whose members to include. They cannot have `childGroups` themselves.
                 type: array
                 items:
                   type: string
@@ -158,20 +163,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: GroupMembersComputed.'
+                      description: 'Type of the condition: GroupMembersComputed.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

@@ -21,7 +21,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Addresses for Pods that do not take theirs from the Node's subnet.
+        description: Addresses for Pods in bridging mode and on secondary networks. Requires the feature gate AntreaIPAM.
+          A pool with allocated addresses cannot be deleted.
         type: object
         required:
         - spec
@@ -34,10 +35,11 @@ spec:
             - subnetInfo
             properties:
               ipRanges:
-                description: Ranges that addresses are taken from.
+                description: Ranges to allocate from. They must lie in the subnet, and cannot overlap each other
+                  or another IPPool. You can add ranges, but not change or remove them.
                 type: array
                 items:
-                  description: Either cidr, or start and end.
+                  description: A range of addresses.
                   type: object
                   oneOf:
                   - required:
@@ -47,7 +49,7 @@ spec:
                     - end
                   properties:
                     cidr:
-                      description: The range as address/prefix length.
+                      description: The range as a CIDR, such as `192.0.2.0/24`.
                       type: string
                       format: cidr
                     start:
@@ -57,7 +59,7 @@ spec:
                       - format: ipv4
                       - format: ipv6
                     end:
-                      description: Last address of the range.
+                      description: Last address of the range, inclusive.
                       type: string
                       oneOf:
                       - format: ipv4
@@ -70,7 +72,7 @@ spec:
                 - prefixLength
                 properties:
                   gateway:
-                    description: Router of the subnet. Cannot be changed.
+                    description: Gateway of the subnet. Cannot be changed.
                     type: string
                     oneOf:
                     - format: ipv4
@@ -79,7 +81,7 @@ spec:
                     - rule: self == oldSelf
                       message: gateway is immutable
                   prefixLength:
-                    description: Length of the subnet's prefix. Cannot be changed.
+                    description: Prefix length of the subnet; at most 31 for IPv4. Cannot be changed.
                     type: integer
                     minimum: 1
                     maximum: 127
@@ -87,12 +89,12 @@ spec:
                     - rule: self == oldSelf
                       message: prefixLength is immutable
                   vlan:
-                    description: VLAN of the subnet; 0 is none.
+                    description: 'VLAN ID of the subnet. Default: 0, which means untagged.'
                     type: integer
                     minimum: 0
                     maximum: 4094
           status:
-            description: How the pool is used.
+            description: The pool's allocations.
             type: object
             properties:
               ipAddresses:
@@ -106,7 +108,8 @@ spec:
                       description: The address.
                       type: string
                     phase:
-                      description: Allocated, Preallocated or Reserved.
+                      description: '`Allocated` while a Pod has the address. For a StatefulSet, `Preallocated` before
+                        its first use, and `Reserved` afterwards.'
                       type: string
                     owner:
                       description: Owner of the address.
@@ -123,7 +126,7 @@ spec:
                               description: Namespace of the Pod.
                               type: string
                             containerID:
-                              description: Container of the Pod's network.
+                              description: ID of the Pod's sandbox container.
                               type: string
                             ifName:
                               description: Interface of the Pod.
@@ -149,10 +152,10 @@ spec:
                 type: object
                 properties:
                   total:
-                    description: Allocatable addresses.
+                    description: Number of allocatable addresses.
                     type: integer
                   used:
-                    description: Allocated addresses.
+                    description: Number of allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total
@@ -173,7 +176,8 @@ spec:
     deprecationWarning: crd.antrea.io/v1alpha2 IPPool is deprecated; use crd.antrea.io/v1beta1 IPPool
     schema:
       openAPIV3Schema:
-        description: Addresses for Pods that do not take theirs from the Node's subnet.
+        description: Addresses for Pods in bridging mode and on secondary networks. Requires the feature gate AntreaIPAM.
+          A pool with allocated addresses cannot be deleted.
         type: object
         required:
         - spec
@@ -195,7 +199,7 @@ spec:
                 description: Ranges with their subnet, which is the same for all.
                 type: array
                 items:
-                  description: Either cidr, or start and end.
+                  description: A range of addresses.
                   type: object
                   oneOf:
                   - required:
@@ -209,7 +213,7 @@ spec:
                     - prefixLength
                   properties:
                     cidr:
-                      description: The range as address/prefix length.
+                      description: The range as a CIDR, such as `192.0.2.0/24`.
                       type: string
                       format: cidr
                     start:
@@ -219,13 +223,13 @@ spec:
                       - format: ipv4
                       - format: ipv6
                     end:
-                      description: Last address of the range.
+                      description: Last address of the range, inclusive.
                       type: string
                       oneOf:
                       - format: ipv4
                       - format: ipv6
                     gateway:
-                      description: Router of the subnet.
+                      description: Gateway of the subnet.
                       type: string
                       oneOf:
                       - format: ipv4
@@ -236,12 +240,12 @@ spec:
                       minimum: 1
                       maximum: 128
                     vlan:
-                      description: VLAN of the subnet; 0 is none.
+                      description: 'VLAN ID of the subnet. Default: 0, which means untagged.'
                       type: integer
                       minimum: 0
                       maximum: 4094
           status:
-            description: How the pool is used.
+            description: The pool's allocations.
             type: object
             properties:
               ipAddresses:
@@ -255,7 +259,8 @@ spec:
                       description: The address.
                       type: string
                     phase:
-                      description: Allocated, Preallocated or Reserved.
+                      description: '`Allocated` while a Pod has the address. For a StatefulSet, `Preallocated` before
+                        its first use, and `Reserved` afterwards.'
                       type: string
                     owner:
                       description: Owner of the address.
@@ -272,7 +277,7 @@ spec:
                               description: Namespace of the Pod.
                               type: string
                             containerID:
-                              description: Container of the Pod's network.
+                              description: ID of the Pod's sandbox container.
                               type: string
                             ifName:
                               description: Interface of the Pod.
@@ -298,10 +303,10 @@ spec:
                 type: object
                 properties:
                   total:
-                    description: Allocatable addresses.
+                    description: Number of allocatable addresses.
                     type: integer
                   used:
-                    description: Allocated addresses.
+                    description: Number of allocated addresses.
                     type: integer
     additionalPrinterColumns:
     - name: Total

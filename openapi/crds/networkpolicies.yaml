@@ -21,7 +21,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Rules for workloads in its Namespace, with tiers and priorities.
+        description: 'Ordered rules that allow or deny the traffic of workloads in one Namespace. Unlike a Kubernetes
+          NetworkPolicy, it does not isolate them: to deny other traffic, end with a `Drop` rule.'
         type: object
         properties:
           spec:
@@ -31,30 +32,34 @@ spec:
             - priority
             properties:
               tier:
-                description: Tier that the policy belongs to; application if absent.
+                description: 'Name of an existing Tier. The built-in ones, in order of evaluation, are `emergency`,
+                  `securityops`, `networkops`, `platform`, `application`, `baseline`. Only `baseline` comes after
+                  Kubernetes NetworkPolicies. Default: `application`.'
                 type: string
               priority:
-                description: 'Order inside the tier: lower goes first.'
+                description: 'Order within the tier: lower values are evaluated first. Can be a fraction.'
                 type: number
                 format: float
                 minimum: 1.0
                 maximum: 10000.0
               appliedTo:
-                description: What the policy applies to. Not together with appliedTo in rules.
+                description: Workloads that the policy applies to. Set `appliedTo` either here or in every rule,
+                  not both.
                 type: array
                 items:
-                  description: A selection. If fields are combined, all must match.
+                  description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                    `group`. An empty entry selects all Pods of the policy''s Namespace.'
                   type: object
                   properties:
                     podSelector:
-                      description: Pods, in the policy's Namespace.
+                      description: Selects Pods in the policy's Namespace.
                       type: object
                       properties:
                         matchExpressions:
-                          description: Conditions that must all hold.
+                          description: Requirements that an object must all meet, in addition to `matchLabels`.
                           type: array
                           items:
-                            description: One condition on a label.
+                            description: A requirement for one label.
                             type: object
                             properties:
                               key:
@@ -69,29 +74,32 @@ spec:
                                 - Exists
                                 - DoesNotExist
                               values:
-                                description: Values for In and NotIn.
+                                description: Label values. `In` and `NotIn` need at least one; the other operators
+                                  take none.
                                 type: array
                                 items:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                         matchLabels:
-                          description: Labels that must all be there.
+                          description: Labels that an object must have, with these values.
                           type: object
                           additionalProperties:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                     group:
-                      description: Group of the policy's Namespace, for its members.
+                      description: Name of a Group in the policy's Namespace. A group that does not exist selects
+                        nothing. In `appliedTo`, it must not select Pods of other Namespaces.
                       type: string
                     externalEntitySelector:
-                      description: ExternalEntities, in the policy's Namespace unless others are selected.
+                      description: Selects ExternalEntities, by default in the policy's Namespace. Cannot be combined
+                        with `podSelector`.
                       type: object
                       properties:
                         matchExpressions:
-                          description: Conditions that must all hold.
+                          description: Requirements that an object must all meet, in addition to `matchLabels`.
                           type: array
                           items:
-                            description: One condition on a label.
+                            description: A requirement for one label.
                             type: object
                             properties:
                               key:
@@ -106,28 +114,33 @@ spec:
                                 - Exists
                                 - DoesNotExist
                               values:
-                                description: Values for In and NotIn.
+                                description: Label values. `In` and `NotIn` need at least one; the other operators
+                                  take none.
                                 type: array
                                 items:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                         matchLabels:
-                          description: Labels that must all be there.
+                          description: Labels that an object must have, with these values.
                           type: object
                           additionalProperties:
                             type: string
                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
               ingress:
-                description: Rules for traffic coming to what is selected; the first that matches decides.
+                description: Rules for connections to the selected workloads. The first matching rule decides. If
+                  none matches, the next policy is evaluated. Replies are always allowed.
                 type: array
                 items:
-                  description: One rule.
+                  description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
+                    Without either list, it matches all ports and protocols.
                   type: object
                   required:
                   - action
                   properties:
                     action:
-                      description: What happens to the traffic.
+                      description: What happens to the traffic. `Drop` discards it silently, and `Reject` also notifies
+                        the client. `Pass` skips the remaining Antrea rules, so that Kubernetes NetworkPolicies
+                        and then the `baseline` tier decide. `Pass` is not allowed in that tier.
                       type: string
                       enum:
                       - Allow
@@ -138,40 +151,44 @@ spec:
                       description: Name of the rule, unique in the policy. Generated if absent.
                       type: string
                     enableLogging:
-                      description: Whether packets that match are logged.
+                      description: 'Logs matching traffic to the Node''s `np.log`, or to the kernel log in a policy
+                        for Nodes. Default: `false`.'
                       type: boolean
                     logLabel:
-                      description: Text that marks this rule's log lines.
+                      description: 'Text to add to the rule''s log lines: up to 63 letters, digits, `-`, `_` or
+                        `.`. The kernel log keeps only 12.'
                       type: string
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9])?$
                     ports:
-                      description: Ports; all if absent.
+                      description: TCP, UDP or SCTP ports to match.
                       type: array
                       items:
                         description: A port or a range of ports.
                         type: object
                         properties:
                           protocol:
-                            description: Transport protocol; TCP if absent.
+                            description: 'Transport protocol. Default: `TCP`.'
                             type: string
                             enum:
                             - TCP
                             - UDP
                             - SCTP
                           port:
-                            description: Destination port, by number or by the name that a container gives it.
+                            description: 'Destination port: a number from 1 to 65535, or the name of a port of the
+                              destination Pod. Default: all ports.'
                             x-kubernetes-int-or-string: true
                           endPort:
-                            description: Last destination port of a range that begins with port.
+                            description: Last destination port of a range, from `port` to 65535. Requires a numeric
+                              `port`.
                             type: integer
                           sourcePort:
-                            description: Source port.
+                            description: 'Source port, from 1 to 65535. Default: all ports.'
                             type: integer
                           sourceEndPort:
-                            description: Last source port of a range that begins with sourcePort.
+                            description: Last source port of a range, from `sourcePort` to 65535. Requires `sourcePort`.
                             type: integer
                     protocols:
-                      description: Protocols that have no ports.
+                      description: ICMP or IGMP messages to match.
                       type: array
                       items:
                         description: One protocol.
@@ -183,36 +200,42 @@ spec:
                           - igmp
                         properties:
                           icmp:
-                            description: ICMP messages.
+                            description: Matches ICMP and ICMPv6 messages.
                             type: object
                             properties:
                               icmpType:
-                                description: ICMP type; all if absent.
+                                description: 'Message type. An echo request is 8 in IPv4 and 128 in IPv6. Default:
+                                  all types.'
                                 type: integer
                                 minimum: 0
                                 maximum: 255
                               icmpCode:
-                                description: ICMP code; all if absent.
+                                description: 'Message code. Default: all codes.'
                                 type: integer
                                 minimum: 0
                                 maximum: 255
                           igmp:
-                            description: IGMP messages.
+                            description: Matches IGMP messages. The action must be `Allow` or `Drop`. Neither this
+                              rule nor a later one can have `from`, `to`, `toServices` or `ports`; egress rules
+                              count as later than ingress rules. No rule of the policy can have `icmp`.
                             type: object
                             properties:
                               igmpType:
-                                description: IGMP message type.
+                                description: 'Message type: 17 is a query. Default: all types.'
                                 type: integer
                                 enum:
                                 - 17
                               groupAddress:
-                                description: Multicast group that the message is about.
+                                description: 'IPv4 multicast address of the group; queries use 224.0.0.1. Default:
+                                  all groups.'
                                 type: string
                                 oneOf:
                                 - format: ipv4
                                 - format: ipv6
                     l7Protocols:
-                      description: Application protocols that are let through.
+                      description: Restricts the connections that the rule matches. Those that match no entry are
+                        reset, and later rules are not evaluated. Requires the action `Allow` and the feature gate
+                        L7NetworkPolicy.
                       type: array
                       items:
                         description: One protocol.
@@ -224,11 +247,13 @@ spec:
                           - tls
                         properties:
                           http:
-                            description: HTTP requests.
+                            description: Allows HTTP requests that match all of the fields that are set; `{}` allows
+                              all. The rule's `ports` must be TCP, and it cannot have `protocols`.
                             type: object
                             properties:
                               host:
-                                description: Host of the request, exact or with wildcards.
+                                description: The Host header, or the host of a proxy request or CONNECT, without
+                                  the port. Case is ignored. A `*` at the start or end is a wildcard.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -244,31 +269,36 @@ spec:
                                 - CONNECT
                                 - PATCH
                               path:
-                                description: Path of the request, exact or with wildcards.
+                                description: 'The path with its query: `/api` does not match `/api?page=2`, but
+                                  `/api*` does. A `*` at the start or end is a wildcard; one at the start does not
+                                  reach into the query. A request with a `..` segment matches no path.'
                                 type: string
                           tls:
-                            description: TLS connections.
+                            description: Allows TLS connections; `{}` allows all.
                             type: object
                             properties:
                               sni:
-                                description: Server name that the client indicates.
+                                description: Server name in the ClientHello; a client that sends none does not match.
+                                  Case is ignored. A `*` at the start or end is a wildcard.
                                 type: string
                     from:
-                      description: Where the traffic comes from; anywhere if absent.
+                      description: Sources, any of which can match. If absent or empty, all sources match.
                       type: array
                       items:
-                        description: A selection. If fields are combined, all must match.
+                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                          `nodeSelector`, `group`. Do not combine `ipBlock` with other fields either: only one of
+                          them takes effect. An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
-                            description: Pods, in the policy's Namespace unless some are selected.
+                            description: Selects Pods in the policy's Namespace, unless the entry selects Namespaces.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -283,26 +313,28 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           namespaceSelector:
-                            description: Namespaces, for all or some of their Pods.
+                            description: Selects all Pods of these Namespaces, unless another selector of the entry
+                              narrows them.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -317,26 +349,27 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           nodeSelector:
-                            description: Nodes, by their own addresses.
+                            description: Selects Nodes. Matches their own addresses, not those of their Pods.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -351,43 +384,46 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           ipBlock:
-                            description: A range of addresses.
+                            description: Matches a range of IP addresses.
                             type: object
                             properties:
                               cidr:
-                                description: The addresses, as address/prefix length.
+                                description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                                 type: string
                                 format: cidr
                               except:
-                                description: Ranges inside cidr that are left out.
+                                description: Smaller ranges inside `cidr` to exclude.
                                 type: array
                                 items:
                                   type: string
                                   format: cidr
                           group:
-                            description: Group of the policy's Namespace, for its members.
+                            description: Name of a Group in the policy's Namespace. A group that does not exist
+                              selects nothing. In `appliedTo`, it must not select Pods of other Namespaces.
                             type: string
                           externalEntitySelector:
-                            description: ExternalEntities, in the policy's Namespace unless others are selected.
+                            description: Selects ExternalEntities, by default in the policy's Namespace. Cannot
+                              be combined with `podSelector`.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -402,39 +438,43 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           scope:
-                            description: 'How far selectors reach: this cluster or its ClusterSet.'
+                            description: 'With `ClusterSet`, the entry selects Pods in all member clusters. That
+                              requires `enableStretchedNetworkPolicy`. Default: `Cluster`.'
                             type: string
                             enum:
                             - Cluster
                             - ClusterSet
                     appliedTo:
-                      description: What this rule applies to, where the policy itself does not say.
+                      description: Workloads that this rule applies to. Required without `spec.appliedTo`, and forbidden
+                        with it.
                       type: array
                       items:
-                        description: A selection. If fields are combined, all must match.
+                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                          `group`. An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
-                            description: Pods, in the policy's Namespace.
+                            description: Selects Pods in the policy's Namespace.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -449,31 +489,37 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           group:
-                            description: Group of the policy's Namespace, for its members.
+                            description: Name of a Group in the policy's Namespace. A group that does not exist
+                              selects nothing. In `appliedTo`, it must not select Pods of other Namespaces.
                             type: string
               egress:
-                description: Rules for traffic leaving what is selected; the first that matches decides.
+                description: Rules for connections from the selected workloads. The first matching rule decides.
+                  If none matches, the next policy is evaluated. Replies are always allowed.
                 type: array
                 items:
-                  description: One rule.
+                  description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
+                    Without either list, it matches all ports and protocols.
                   type: object
                   required:
                   - action
                   properties:
                     action:
-                      description: What happens to the traffic.
+                      description: What happens to the traffic. `Drop` discards it silently, and `Reject` also notifies
+                        the client. `Pass` skips the remaining Antrea rules, so that Kubernetes NetworkPolicies
+                        and then the `baseline` tier decide. `Pass` is not allowed in that tier.
                       type: string
                       enum:
                       - Allow
@@ -484,40 +530,44 @@ spec:
                       description: Name of the rule, unique in the policy. Generated if absent.
                       type: string
                     enableLogging:
-                      description: Whether packets that match are logged.
+                      description: 'Logs matching traffic to the Node''s `np.log`, or to the kernel log in a policy
+                        for Nodes. Default: `false`.'
                       type: boolean
                     logLabel:
-                      description: Text that marks this rule's log lines.
+                      description: 'Text to add to the rule''s log lines: up to 63 letters, digits, `-`, `_` or
+                        `.`. The kernel log keeps only 12.'
                       type: string
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9])?$
                     ports:
-                      description: Ports; all if absent.
+                      description: TCP, UDP or SCTP ports to match.
                       type: array
                       items:
                         description: A port or a range of ports.
                         type: object
                         properties:
                           protocol:
-                            description: Transport protocol; TCP if absent.
+                            description: 'Transport protocol. Default: `TCP`.'
                             type: string
                             enum:
                             - TCP
                             - UDP
                             - SCTP
                           port:
-                            description: Destination port, by number or by the name that a container gives it.
+                            description: 'Destination port: a number from 1 to 65535, or the name of a port of the
+                              destination Pod. Default: all ports.'
                             x-kubernetes-int-or-string: true
                           endPort:
-                            description: Last destination port of a range that begins with port.
+                            description: Last destination port of a range, from `port` to 65535. Requires a numeric
+                              `port`.
                             type: integer
                           sourcePort:
-                            description: Source port.
+                            description: 'Source port, from 1 to 65535. Default: all ports.'
                             type: integer
                           sourceEndPort:
-                            description: Last source port of a range that begins with sourcePort.
+                            description: Last source port of a range, from `sourcePort` to 65535. Requires `sourcePort`.
                             type: integer
                     protocols:
-                      description: Protocols that have no ports.
+                      description: ICMP or IGMP messages to match.
                       type: array
                       items:
                         description: One protocol.
@@ -529,38 +579,45 @@ spec:
                           - igmp
                         properties:
                           icmp:
-                            description: ICMP messages.
+                            description: Matches ICMP and ICMPv6 messages.
                             type: object
                             properties:
                               icmpType:
-                                description: ICMP type; all if absent.
+                                description: 'Message type. An echo request is 8 in IPv4 and 128 in IPv6. Default:
+                                  all types.'
                                 type: integer
                                 minimum: 0
                                 maximum: 255
                               icmpCode:
-                                description: ICMP code; all if absent.
+                                description: 'Message code. Default: all codes.'
                                 type: integer
                                 minimum: 0
                                 maximum: 255
                           igmp:
-                            description: IGMP messages.
+                            description: Matches IGMP messages. The action must be `Allow` or `Drop`. Neither this
+                              rule nor a later one can have `from`, `to`, `toServices` or `ports`; egress rules
+                              count as later than ingress rules. No rule of the policy can have `icmp`.
                             type: object
                             properties:
                               igmpType:
-                                description: IGMP message type.
+                                description: 'Message type: 18, 22 and 34 are the reports of IGMPv1, v2 and v3.
+                                  Default: all types.'
                                 type: integer
                                 enum:
                                 - 18
                                 - 22
                                 - 34
                               groupAddress:
-                                description: Multicast group that the message is about.
+                                description: 'IPv4 multicast address of the group; queries use 224.0.0.1. Default:
+                                  all groups.'
                                 type: string
                                 oneOf:
                                 - format: ipv4
                                 - format: ipv6
                     l7Protocols:
-                      description: Application protocols that are let through.
+                      description: Restricts the connections that the rule matches. Those that match no entry are
+                        reset, and later rules are not evaluated. Requires the action `Allow` and the feature gate
+                        L7NetworkPolicy.
                       type: array
                       items:
                         description: One protocol.
@@ -572,11 +629,13 @@ spec:
                           - tls
                         properties:
                           http:
-                            description: HTTP requests.
+                            description: Allows HTTP requests that match all of the fields that are set; `{}` allows
+                              all. The rule's `ports` must be TCP, and it cannot have `protocols`.
                             type: object
                             properties:
                               host:
-                                description: Host of the request, exact or with wildcards.
+                                description: The Host header, or the host of a proxy request or CONNECT, without
+                                  the port. Case is ignored. A `*` at the start or end is a wildcard.
                                 type: string
                               method:
                                 description: Method of the request.
@@ -592,31 +651,38 @@ spec:
                                 - CONNECT
                                 - PATCH
                               path:
-                                description: Path of the request, exact or with wildcards.
+                                description: 'The path with its query: `/api` does not match `/api?page=2`, but
+                                  `/api*` does. A `*` at the start or end is a wildcard; one at the start does not
+                                  reach into the query. A request with a `..` segment matches no path.'
                                 type: string
                           tls:
-                            description: TLS connections.
+                            description: Allows TLS connections; `{}` allows all.
                             type: object
                             properties:
                               sni:
-                                description: Server name that the client indicates.
+                                description: Server name in the ClientHello; a client that sends none does not match.
+                                  Case is ignored. A `*` at the start or end is a wildcard.
                                 type: string
                     to:
-                      description: Where the traffic goes; anywhere if absent.
+                      description: Destinations, any of which can match. If absent or empty, all destinations match.
+                        Traffic to a Service is matched by its endpoint's address and port. A rule with a multicast
+                        `ipBlock` must be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.
                       type: array
                       items:
-                        description: A selection. If fields are combined, all must match.
+                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                          `nodeSelector`, `group`. Do not combine `ipBlock` or `fqdn` with other fields either:
+                          only one of them takes effect. An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
-                            description: Pods, in the policy's Namespace unless some are selected.
+                            description: Selects Pods in the policy's Namespace, unless the entry selects Namespaces.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -631,26 +697,28 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           namespaceSelector:
-                            description: Namespaces, for all or some of their Pods.
+                            description: Selects all Pods of these Namespaces, unless another selector of the entry
+                              narrows them.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -665,26 +733,27 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           nodeSelector:
-                            description: Nodes, by their own addresses.
+                            description: Selects Nodes. Matches their own addresses, not those of their Pods.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -699,43 +768,46 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           ipBlock:
-                            description: A range of addresses.
+                            description: Matches a range of IP addresses.
                             type: object
                             properties:
                               cidr:
-                                description: The addresses, as address/prefix length.
+                                description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                                 type: string
                                 format: cidr
                               except:
-                                description: Ranges inside cidr that are left out.
+                                description: Smaller ranges inside `cidr` to exclude.
                                 type: array
                                 items:
                                   type: string
                                   format: cidr
                           group:
-                            description: Group of the policy's Namespace, for its members.
+                            description: Name of a Group in the policy's Namespace. A group that does not exist
+                              selects nothing. In `appliedTo`, it must not select Pods of other Namespaces.
                             type: string
                           externalEntitySelector:
-                            description: ExternalEntities, in the policy's Namespace unless others are selected.
+                            description: Selects ExternalEntities, by default in the policy's Namespace. Cannot
+                              be combined with `podSelector`.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -750,22 +822,26 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           fqdn:
-                            description: Domain name, exact or with wildcards (*).
+                            description: 'Domain name of letters, digits, `-`, `.` and `*`; case is ignored. `*`
+                              matches any characters, including dots: `*.example.com` matches `a.b.example.com`,
+                              but not `example.com`. The Pod''s DNS queries must be allowed separately.'
                             type: string
                     toServices:
-                      description: Services that the traffic goes to. Not with to or ports.
+                      description: Destination Services. Direct connections to their Pods do not match. Requires
+                        AntreaProxy. Cannot be combined with `to`, `ports`, `protocols` or `l7Protocols`.
                       type: array
                       items:
                         description: A Service.
@@ -777,27 +853,30 @@ spec:
                             description: Name of the Service.
                             type: string
                           namespace:
-                            description: Namespace of the Service. The policy's if absent.
+                            description: 'Namespace of the Service. Default: the policy''s Namespace.'
                             type: string
                           scope:
-                            description: Whether the Service is of this cluster or of its ClusterSet.
+                            description: '`ClusterSet` selects the imported multi-cluster Service instead of the
+                              local one. Default: `Cluster`.'
                             type: string
                     appliedTo:
-                      description: What this rule applies to, where the policy itself does not say.
+                      description: Workloads that this rule applies to. Required without `spec.appliedTo`, and forbidden
+                        with it.
                       type: array
                       items:
-                        description: A selection. If fields are combined, all must match.
+                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                          `group`. An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
-                            description: Pods, in the policy's Namespace.
+                            description: Selects Pods in the policy's Namespace.
                             type: object
                             properties:
                               matchExpressions:
-                                description: Conditions that must all hold.
+                                description: Requirements that an object must all meet, in addition to `matchLabels`.
                                 type: array
                                 items:
-                                  description: One condition on a label.
+                                  description: A requirement for one label.
                                   type: object
                                   properties:
                                     key:
@@ -812,54 +891,58 @@ spec:
                                       - Exists
                                       - DoesNotExist
                                     values:
-                                      description: Values for In and NotIn.
+                                      description: Label values. `In` and `NotIn` need at least one; the other operators
+                                        take none.
                                       type: array
                                       items:
                                         type: string
                                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               matchLabels:
-                                description: Labels that must all be there.
+                                description: Labels that an object must have, with these values.
                                 type: object
                                 additionalProperties:
                                   type: string
                                   pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           group:
-                            description: Group of the policy's Namespace, for its members.
+                            description: Name of a Group in the policy's Namespace. A group that does not exist
+                              selects nothing. In `appliedTo`, it must not select Pods of other Namespaces.
                             type: string
           status:
-            description: The realization status.
+            description: Whether the Nodes enforce the policy.
             type: object
             properties:
               phase:
-                description: Pending, Realizing, Realized or Failed.
+                description: '`Pending`, `Realizing`, `Realized` once all of its Nodes enforce the policy, or `Failed`.
+                  The conditions explain a failure.'
                 type: string
               observedGeneration:
-                description: Generation of the policy that the other fields are about.
+                description: Generation of the policy that the status describes.
                 type: integer
               currentNodesRealized:
-                description: Nodes that have realized it.
+                description: Number of Nodes that enforce this generation.
                 type: integer
               desiredNodesRealized:
-                description: Nodes that must realize it.
+                description: Number of Nodes that must enforce the policy.
                 type: integer
               conditions:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Realizable, RealizationFailure.'
+                      description: 'Type of the condition: Realizable, RealizationFailure, WaitingForMulticluster,
+                        ScopeIgnored.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

@@ -18,7 +18,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Nodes measure how long packets take between them. Its name is default.
+        description: Makes Nodes measure the latency to each other. The object must be named `default`. Requires
+          the feature gate NodeLatencyMonitor.
         type: object
         required:
         - spec

@@ -20,7 +20,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: A request to capture packets of a Pod.
+        description: A request to capture a Pod's packets to a file. Requires the feature gate PacketCapture.
         type: object
         required:
         - spec
@@ -39,7 +39,7 @@ spec:
             - captureConfig
             properties:
               source:
-                description: 'Sender of the packets: a Pod or an address.'
+                description: 'Sender of the packets: a Pod or an address. Default: any.'
                 type: object
                 x-kubernetes-validations:
                 - rule: '!(has(self.pod) && has(self.ip))'
@@ -59,13 +59,13 @@ spec:
                         description: Name of the Pod.
                         type: string
                   ip:
-                    description: An address.
+                    description: An address of the family `packet.ipFamily`.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
               destination:
-                description: 'Receiver of the packets: a Pod or an address.'
+                description: 'Receiver of the packets: a Pod or an address. Default: any.'
                 type: object
                 x-kubernetes-validations:
                 - rule: '!(has(self.pod) && has(self.ip))'
@@ -85,13 +85,13 @@ spec:
                         description: Name of the Pod.
                         type: string
                   ip:
-                    description: An address.
+                    description: An address of the family `packet.ipFamily`.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
               packet:
-                description: Packets that are captured; all if absent.
+                description: 'Packet filter. Default: all IPv4 packets.'
                 type: object
                 properties:
                   ipFamily:
@@ -102,10 +102,11 @@ spec:
                     - IPv6
                     default: IPv4
                   protocol:
-                    description: Transport protocol, by number or name.
+                    description: '`TCP`, `UDP`, `ICMP`, `ICMPv6`, or a protocol number from 0 to 255. Default: that
+                      of `transportHeader`, or any.'
                     x-kubernetes-int-or-string: true
                   transportHeader:
-                    description: Header of the transport protocol.
+                    description: Filter on the transport header. It must agree with `protocol` and `ipFamily`.
                     type: object
                     x-kubernetes-validations:
                     - rule: '(has(self.icmp) ? 1 : 0) + (has(self.icmpv6) ? 1 : 0) + (has(self.udp) ? 1 : 0) + (has(self.tcp)
@@ -113,7 +114,7 @@ spec:
                       message: At most one of 'ICMP', 'ICMPv6', 'UDP', or 'TCP' may be set
                     properties:
                       udp:
-                        description: UDP.
+                        description: Matches UDP packets.
                         type: object
                         properties:
                           srcPort:
@@ -127,7 +128,7 @@ spec:
                             minimum: 1
                             maximum: 65535
                       tcp:
-                        description: TCP.
+                        description: Matches TCP packets.
                         type: object
                         properties:
                           srcPort:
@@ -141,21 +142,22 @@ spec:
                             minimum: 1
                             maximum: 65535
                           flags:
-                            description: TCP flags, any of which must match.
+                            description: 'Up to 32 flag combinations, any of which can match. Default: all.'
                             type: array
                             items:
-                              description: One.
+                              description: A combination of flags.
                               type: object
                               required:
                               - value
                               properties:
                                 value:
-                                  description: Flags that are set.
+                                  description: 'Value that the masked flags must have: a sum of FIN 1, SYN 2, RST
+                                    4, PSH 8, ACK 16 and URG 32.'
                                   type: integer
                                   minimum: 0
                                   maximum: 255
                                 mask:
-                                  description: Flags to compare.
+                                  description: 'Flags to compare, including all of `value`. Default: `value`.'
                                   type: integer
                                   minimum: 0
                                   maximum: 255
@@ -164,16 +166,17 @@ spec:
                         type: object
                         properties:
                           messages:
-                            description: Messages that are captured; all if absent.
+                            description: 'Up to 32 messages, any of which can match. Default: all.'
                             type: array
                             items:
-                              description: One.
+                              description: A message type.
                               type: object
                               required:
                               - type
                               properties:
                                 type:
-                                  description: ICMP type, by number or name.
+                                  description: 'ICMP type: a number from 0 to 255, or one of `icmp-echoreply`, `icmp-unreach`,
+                                    `icmp-echo`, `icmp-timxceed`.'
                                   x-kubernetes-int-or-string: true
                                 code:
                                   description: ICMP code; all if absent.
@@ -185,16 +188,18 @@ spec:
                         type: object
                         properties:
                           messages:
-                            description: Messages that are captured; all if absent.
+                            description: 'Up to 32 messages, any of which can match. Default: all.'
                             type: array
                             items:
-                              description: One.
+                              description: A message type.
                               type: object
                               required:
                               - type
                               properties:
                                 type:
-                                  description: ICMPv6 type, by number or name.
+                                  description: 'ICMPv6 type: a number from 0 to 255, or one of `icmpv6-unreach`,
+                                    `icmpv6-pkt-too-big`, `icmpv6-timxceed`, `icmpv6-paramprob`, `icmpv6-echo`,
+                                    `icmpv6-echoreply`.'
                                   x-kubernetes-int-or-string: true
                                 code:
                                   description: ICMPv6 code; all if absent.
@@ -210,7 +215,7 @@ spec:
                 - Both
                 default: SourceToDestination
               capturePoint:
-                description: Which end captures, if both are Pods.
+                description: 'The Pod at which to capture. Default: the source if it is a Pod, otherwise the destination.'
                 type: string
                 enum:
                 - Source
@@ -235,19 +240,21 @@ spec:
                     - number
                     properties:
                       number:
-                        description: How many packets are captured.
+                        description: Number of packets to capture; at least 1.
                         type: integer
                         format: int32
               fileServer:
-                description: Where the file is sent, besides staying with the agent.
+                description: SFTP server to upload a copy of the file to. The Secret `antrea-packetcapture-fileserver-auth`
+                  in Antrea's Namespace must have `username` and `password`, and you need permission to get it.
                 type: object
                 properties:
                   url:
-                    description: SFTP address with a port that the file is sent to.
+                    description: Upload directory, as `sftp://HOST:PORT/DIRECTORY`.
                     type: string
                     pattern: sftp:\/\/([\w-_./]+|\[[\w-_.:/]+\]):\d+
                   hostPublicKey:
-                    description: The server's SSH public key in wire format.
+                    description: 'The server''s SSH host key: the second word of its public key file. Without it,
+                      any server is trusted.'
                     type: string
                     format: byte
           status:
@@ -264,26 +271,26 @@ spec:
                 description: The Node that captures.
                 type: string
               filePath:
-                description: 'Where the file is: agent''s Pod and path.'
+                description: Location of the pcapng file.
                 type: string
               conditions:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: PacketCaptureStarted, PacketCaptureComplete, PacketCaptureFileUploaded.'
+                      description: 'Type of the condition: PacketCaptureStarted, PacketCaptureComplete, PacketCaptureFileUploaded.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

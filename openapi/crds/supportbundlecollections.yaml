@@ -18,11 +18,12 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: A request to collect logs and state of Nodes.
+        description: A request to upload the logs and state of Nodes to a file server. Requires the feature gate
+          SupportBundleCollection.
         type: object
         properties:
           spec:
-            description: The desired state.
+            description: The request. It cannot be changed once the collection has started.
             type: object
             anyOf:
             - required:
@@ -34,23 +35,24 @@ spec:
             - authentication
             properties:
               nodes:
-                description: Nodes whose bundles are collected; all of them by default.
+                description: 'Nodes to collect from: those that match `nodeNames` or `nodeSelector`, or all if neither
+                  is set. Without this field, no Node is selected.'
                 type: object
                 properties:
                   nodeNames:
-                    description: Nodes by name.
+                    description: Names of Nodes. Unknown names are ignored.
                     type: array
                     items:
                       type: string
                   nodeSelector:
-                    description: Nodes by label.
+                    description: Selects Nodes by label.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -65,17 +67,19 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
               externalNodes:
-                description: ExternalNodes whose bundles are collected; all of them by default.
+                description: 'ExternalNodes to collect from: those that match `nodeNames` or `nodeSelector`, or
+                  all if neither is set. Without this field, no ExternalNode is selected.'
                 type: object
                 required:
                 - namespace
@@ -84,19 +88,19 @@ spec:
                     description: Namespace of the ExternalNodes.
                     type: string
                   nodeNames:
-                    description: ExternalNodes by name.
+                    description: Names of ExternalNodes. Unknown names are ignored.
                     type: array
                     items:
                       type: string
                   nodeSelector:
-                    description: ExternalNodes by label.
+                    description: Selects ExternalNodes by label.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -111,47 +115,50 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
               expirationMinutes:
-                description: Minutes until the collection is given up.
+                description: Minutes from creation after which unfinished Nodes count as failed.
                 type: integer
                 default: 60
               sinceTime:
-                description: 'How far the logs go back: 30m, 2h.'
+                description: 'Maximum age of log files, such as `30m` or `2h`. Default: no limit.'
                 type: string
                 format: duration
               fileServer:
-                description: Where the bundles are sent.
+                description: SFTP server that agents upload the bundles to.
                 type: object
                 properties:
                   url:
-                    description: Address of the file server.
+                    description: An existing directory, as `sftp://HOST:PORT/DIRECTORY`.
                     type: string
                   hostPublicKey:
-                    description: The server's SSH public key in wire format.
+                    description: 'The server''s SSH host key: the second word of its public key file. Without it,
+                      any server is trusted.'
                     type: string
                     format: byte
               authentication:
-                description: How to log in to the file server.
+                description: Credentials for the file server.
                 type: object
                 properties:
                   authType:
-                    description: How to log in.
+                    description: Authentication method. Uploads succeed only with `BasicAuthentication`.
                     type: string
                     enum:
                     - BearerToken
                     - APIKey
                     - BasicAuthentication
                   authSecret:
-                    description: Secret with the credentials.
+                    description: Secret with the keys `username` and `password`. Set both its name and its Namespace.
+                      You and the controller need permission to get it.
                     type: object
                     properties:
                       name:
@@ -165,29 +172,31 @@ spec:
             type: object
             properties:
               collectedNodes:
-                description: Nodes whose bundle was collected.
+                description: Number of Nodes that have uploaded a bundle.
                 type: integer
               desiredNodes:
-                description: Nodes whose bundle is requested.
+                description: Number of selected Nodes.
                 type: integer
               conditions:
-                description: Latest observations of the state.
+                description: '`Started`: the agents have the request; if False, the message says what is missing,
+                  and the controller retries. `BundleCollected`: at least one bundle was uploaded. `CollectionFailure`:
+                  some were not; the message lists the Nodes and reasons. `Completed`: the collection has ended.'
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Started, BundleCollected, CollectionFailure, Completed.'
+                      description: 'Type of the condition: Started, BundleCollected, CollectionFailure, Completed.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.

@@ -20,7 +20,9 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: 'A rank that policies belong to: all of one tier go before all of the next.'
+        description: A level of precedence for Antrea policies. All policies of one Tier are evaluated before those
+          of the next. A cluster can have 20 Tiers, including the built-in ones. You cannot delete a built-in Tier,
+          or one that a policy uses.
         type: object
         properties:
           spec:
@@ -30,12 +32,15 @@ spec:
             - priority
             properties:
               priority:
-                description: 'Order among the tiers: lower goes first.'
+                description: 'Order among the Tiers: lower values are evaluated first. Must be unique, and cannot
+                  be changed. 251, 252, 254 and 255 are reserved, as is 220 with the feature gate ClusterNetworkPolicy.
+                  The built-in Tiers are `emergency` (50), `securityops` (100), `networkops` (150), `platform` (200),
+                  `application` (250), `baseline` (253).'
                 type: integer
                 minimum: 0
                 maximum: 255
               description:
-                description: What the tier is for.
+                description: Free text that describes the Tier's purpose.
                 type: string
     additionalPrinterColumns:
     - name: Priority

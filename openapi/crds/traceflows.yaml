@@ -30,7 +30,8 @@ spec:
             type: object
             properties:
               source:
-                description: Sender of the packet.
+                description: Source of the packet. An injected packet needs `namespace` and `pod`, and the Pod cannot
+                  use `hostNetwork`. `ip` is only for live traffic.
                 type: object
                 properties:
                   pod:
@@ -40,13 +41,14 @@ spec:
                     description: Namespace of the Pod.
                     type: string
                   ip:
-                    description: Address.
+                    description: IP address, instead of a name.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
               destination:
-                description: Receiver of the packet.
+                description: 'Destination of the packet: `ip`, or `namespace` with `pod` or `service`. Required
+                  for an injected packet.'
                 type: object
                 properties:
                   pod:
@@ -59,13 +61,15 @@ spec:
                     description: Name of the Service.
                     type: string
                   ip:
-                    description: Address.
+                    description: IP address, instead of a name.
                     type: string
                     oneOf:
                     - format: ipv4
                     - format: ipv6
               packet:
-                description: Headers of the packet.
+                description: 'Headers of the injected packet, or a filter for live traffic. Set `ipv6Header: {}`
+                  for IPv6. By default, an injected packet is an ICMP echo request, or goes to a Service''s first
+                  port.'
                 type: object
                 properties:
                   ipHeader:
@@ -73,17 +77,17 @@ spec:
                     type: object
                     properties:
                       protocol:
-                        description: Protocol number.
+                        description: IP protocol number. `transportHeader` takes precedence.
                         type: integer
                         minimum: 0
                         maximum: 255
                       ttl:
-                        description: Time to live.
+                        description: 'Time to live. Default for an injected packet: 64.'
                         type: integer
                         minimum: 0
                         maximum: 255
                       flags:
-                        description: Flags.
+                        description: IP flags; 2 is Don't Fragment.
                         type: integer
                         minimum: 0
                         maximum: 7
@@ -92,21 +96,21 @@ spec:
                     type: object
                     properties:
                       nextHeader:
-                        description: Number of the next header.
+                        description: IP protocol number. `transportHeader` takes precedence.
                         type: integer
                         minimum: 0
                         maximum: 65535
                       hopLimit:
-                        description: Hop limit.
+                        description: 'Hop limit. Default for an injected packet: 64.'
                         type: integer
                         minimum: 0
                         maximum: 65535
                   transportHeader:
-                    description: Header of the transport protocol.
+                    description: Transport header. If several are set, `tcp` takes precedence, then `udp`.
                     type: object
                     properties:
                       icmp:
-                        description: ICMP.
+                        description: ICMP or ICMPv6 echo request.
                         type: object
                         properties:
                           id:
@@ -120,7 +124,7 @@ spec:
                             minimum: 0
                             maximum: 65535
                       udp:
-                        description: UDP.
+                        description: UDP header.
                         type: object
                         properties:
                           srcPort:
@@ -134,7 +138,7 @@ spec:
                             minimum: 1
                             maximum: 65535
                       tcp:
-                        description: TCP.
+                        description: TCP header.
                         type: object
                         properties:
                           srcPort:
@@ -148,18 +152,19 @@ spec:
                             minimum: 1
                             maximum: 65535
                           flags:
-                            description: TCP flags; 2 is SYN.
+                            description: 'TCP flags. Default for an injected packet: 2 (SYN).'
                             type: integer
                             minimum: 0
                             maximum: 255
               liveTraffic:
-                description: Trace the first matching packet of real traffic, and send none.
+                description: 'Traces the next matching connection instead of injecting a packet. The source or the
+                  destination must be a Pod. Default: `false`.'
                 type: boolean
               droppedOnly:
-                description: Trace live traffic only if it is dropped.
+                description: 'With `liveTraffic`, traces only a dropped packet. Default: `false`.'
                 type: boolean
               timeout:
-                description: Seconds until the trace fails; 20 if absent.
+                description: 'Seconds until the trace fails. Default: 20.'
                 type: integer
                 minimum: 1
                 maximum: 300
@@ -168,56 +173,57 @@ spec:
             type: object
             properties:
               phase:
-                description: Empty, Running, Succeeded or Failed.
+                description: '`Running`, `Succeeded` or `Failed`; empty before the start. `Succeeded` means that
+                  the trace is complete, not that the packet arrived.'
                 type: string
               reason:
-                description: Why it failed.
+                description: The packet's outcome, or why the trace is waiting or has failed.
                 type: string
               startTime:
-                description: When it began.
+                description: When the trace started.
                 type: string
               dataplaneTag:
-                description: Mark of the packet while it is traced.
+                description: DSCP value that marks the traced packet.
                 type: integer
               results:
                 description: What each Node observed.
                 type: array
                 items:
-                  description: One Node.
+                  description: The observations of one Node.
                   type: object
                   properties:
                     node:
-                      description: Node that observed this.
+                      description: Name of the Node.
                       type: string
                     role:
-                      description: Whether the Node is the sender's or the receiver's.
+                      description: '`Sender` or `Receiver`.'
                       type: string
                     timestamp:
-                      description: When, in seconds since 1970.
+                      description: Time of the observations, in Unix seconds.
                       type: integer
                     observations:
-                      description: What happened there, in order.
+                      description: The packet's steps on the Node, in order.
                       type: array
                       items:
                         description: One step.
                         type: object
                         properties:
                           component:
-                            description: 'What handled the packet: SpoofGuard, LB, Routing, NetworkPolicy, Forwarding,
-                              Egress.'
+                            description: 'Component that handled the packet: SpoofGuard, LB, NetworkPolicy, Forwarding
+                              or Egress.'
                             type: string
                           componentInfo:
-                            description: The part of it, such as a table of the pipeline.
+                            description: Part of the component, such as an OpenFlow table.
                             type: string
                           action:
-                            description: 'What it did: Delivered, Received, Forwarded, Dropped, Rejected, ForwardedOutOfNetwork,
+                            description: 'Action taken: Delivered, Received, Forwarded, Dropped, Rejected, ForwardedOutOfNetwork,
                               MarkedForSNAT, ForwardedToEgressNode.'
                             type: string
                           pod:
                             description: Pod that the packet was load-balanced or delivered to.
                             type: string
                           dstMAC:
-                            description: Destination MAC address.
+                            description: Unused.
                             type: string
                           networkPolicy:
                             description: Policy that decided.
@@ -232,10 +238,10 @@ spec:
                             description: Destination address after translation.
                             type: string
                           tunnelDstIP:
-                            description: Far end of the tunnel.
+                            description: Remote address of the tunnel.
                             type: string
                           egressIP:
-                            description: Source address that an Egress gives.
+                            description: Egress IP that becomes the packet's source.
                             type: string
                           egress:
                             description: Egress that applies.
@@ -247,7 +253,7 @@ spec:
                             description: Address of the Pod that sent the packet.
                             type: string
                           ttl:
-                            description: Time to live on arrival.
+                            description: Unused.
                             type: integer
                             minimum: 0
                             maximum: 255
@@ -271,7 +277,7 @@ spec:
                                 description: Node that has the address of the Egress.
                                 type: string
               capturedPacket:
-                description: The packet of live traffic.
+                description: Headers of the traced packet, with `liveTraffic`.
                 type: object
                 properties:
                   srcIP:
@@ -290,17 +296,17 @@ spec:
                     type: object
                     properties:
                       protocol:
-                        description: Protocol number.
+                        description: IP protocol number. `transportHeader` takes precedence.
                         type: integer
                         minimum: 0
                         maximum: 255
                       ttl:
-                        description: Time to live.
+                        description: 'Time to live. Default for an injected packet: 64.'
                         type: integer
                         minimum: 0
                         maximum: 255
                       flags:
-                        description: Flags.
+                        description: IP flags; 2 is Don't Fragment.
                         type: integer
                         minimum: 0
                         maximum: 7
@@ -309,21 +315,21 @@ spec:
                     type: object
                     properties:
                       nextHeader:
-                        description: Number of the next header.
+                        description: IP protocol number. `transportHeader` takes precedence.
                         type: integer
                         minimum: 0
                         maximum: 65535
                       hopLimit:
-                        description: Hop limit.
+                        description: 'Hop limit. Default for an injected packet: 64.'
                         type: integer
                         minimum: 0
                         maximum: 65535
                   transportHeader:
-                    description: Header of the transport protocol.
+                    description: Transport header. If several are set, `tcp` takes precedence, then `udp`.
                     type: object
                     properties:
                       icmp:
-                        description: ICMP.
+                        description: ICMP or ICMPv6 echo request.
                         type: object
                         properties:
                           id:
@@ -337,7 +343,7 @@ spec:
                             minimum: 0
                             maximum: 65535
                       udp:
-                        description: UDP.
+                        description: UDP header.
                         type: object
                         properties:
                           srcPort:
@@ -351,7 +357,7 @@ spec:
                             minimum: 1
                             maximum: 65535
                       tcp:
-                        description: TCP.
+                        description: TCP header.
                         type: object
                         properties:
                           srcPort:
@@ -365,7 +371,7 @@ spec:
                             minimum: 1
                             maximum: 65535
                           flags:
-                            description: TCP flags; 2 is SYN.
+                            description: 'TCP flags. Default for an injected packet: 2 (SYN).'
                             type: integer
                             minimum: 0
                             maximum: 255

@@ -18,7 +18,8 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: Sends Pods' traffic, or a copy of it, through a port.
+        description: Mirrors or redirects the traffic of selected Pods to a device or tunnel. Requires the feature
+          gate TrafficControl.
         type: object
         required:
         - spec
@@ -37,14 +38,14 @@ spec:
                 type: object
                 properties:
                   podSelector:
-                    description: Pods, in all Namespaces unless some are selected.
+                    description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -59,24 +60,25 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                   namespaceSelector:
-                    description: Namespaces in which Pods are selected.
+                    description: Selects Namespaces. On its own, it selects all of their Pods.
                     type: object
                     properties:
                       matchExpressions:
-                        description: Conditions that must all hold.
+                        description: Requirements that an object must all meet, in addition to `matchLabels`.
                         type: array
                         items:
-                          description: One condition on a label.
+                          description: A requirement for one label.
                           type: object
                           properties:
                             key:
@@ -91,30 +93,32 @@ spec:
                               - Exists
                               - DoesNotExist
                             values:
-                              description: Values for In and NotIn.
+                              description: Label values. `In` and `NotIn` need at least one; the other operators
+                                take none.
                               type: array
                               items:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       matchLabels:
-                        description: Labels that must all be there.
+                        description: Labels that an object must have, with these values.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
               direction:
-                description: Direction, as the Pod sees it.
+                description: '`Ingress` is traffic to the Pod, and `Egress` is traffic from it.'
                 type: string
                 enum:
                 - Ingress
                 - Egress
                 - Both
               action:
-                description: Send a copy, or the traffic itself.
+                description: '`Mirror` sends copies. `Redirect` sends the packets themselves, and forwards those
+                  that return.'
                 type: string
                 enum:
                 - Mirror
                 - Redirect
               targetPort:
-                description: Where the traffic is sent.
+                description: Port that receives the traffic.
                 type: object
                 oneOf:
                 - required:
@@ -131,22 +135,24 @@ spec:
                   - erspan
                 properties:
                   ovsInternal:
-                    description: An internal port of OVS.
+                    description: An OVS internal port, which the agent creates on every Node.
                     type: object
                     required:
                     - name
                     properties:
                       name:
-                        description: Name of the port.
+                        description: 'Name of the port: up to 15 letters, digits, `.`, `_` or `-`.'
                         type: string
                   device:
-                    description: A device of the Node.
+                    description: A network device that you create on the Nodes of the selected Pods. It must have
+                      no IP address, and no bridge, bond or VLAN may use it. The agent brings it up, raises its
+                      MTU to the Pod MTU, and disables its IPv6, forwarding and transmit offloads.
                     type: object
                     required:
                     - name
                     properties:
                       name:
-                        description: Name of the device.
+                        description: 'Name of the device: up to 15 letters, digits, `.`, `_` or `-`.'
                         type: string
                   geneve:
                     description: Geneve tunnel.
@@ -155,18 +161,18 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
                         - format: ipv6
                       vni:
-                        description: Identifier of the virtual network.
+                        description: 'Virtual network identifier. Default: 0.'
                         type: integer
                         minimum: 0
                         maximum: 16777215
                       destinationPort:
-                        description: UDP port of the far end.
+                        description: 'Remote UDP port. Default: 4789 for VXLAN, 6081 for Geneve.'
                         type: integer
                         minimum: 1
                         maximum: 65535
@@ -177,18 +183,18 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
                         - format: ipv6
                       vni:
-                        description: Identifier of the virtual network.
+                        description: 'Virtual network identifier. Default: 0.'
                         type: integer
                         minimum: 0
                         maximum: 16777215
                       destinationPort:
-                        description: UDP port of the far end.
+                        description: 'Remote UDP port. Default: 4789 for VXLAN, 6081 for Geneve.'
                         type: integer
                         minimum: 1
                         maximum: 65535
@@ -199,7 +205,7 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
@@ -217,13 +223,13 @@ spec:
                     - version
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
                         - format: ipv6
                       sessionID:
-                        description: Session.
+                        description: ERSPAN session ID.
                         type: integer
                         minimum: 0
                         maximum: 1023
@@ -234,19 +240,20 @@ spec:
                         - 1
                         - 2
                       index:
-                        description: Port index (version 1).
+                        description: Port index for version 1, from 0 to 1048575.
                         type: integer
                       dir:
-                        description: Direction of the mirrored traffic (version 2).
+                        description: 'Direction bit for version 2: 0 is ingress and 1 is egress.'
                         type: integer
                         enum:
                         - 0
                         - 1
                       hardwareID:
-                        description: Id of the ERSPAN engine (version 2).
+                        description: ID of the ERSPAN engine for version 2, from 0 to 63.
                         type: integer
               returnPort:
-                description: Where redirected traffic comes back.
+                description: Port on which redirected traffic returns. Required for `Redirect`, and ignored for
+                  `Mirror`.
                 type: object
                 oneOf:
                 - required:
@@ -261,22 +268,24 @@ spec:
                   - gre
                 properties:
                   ovsInternal:
-                    description: An internal port of OVS.
+                    description: An OVS internal port, which the agent creates on every Node.
                     type: object
                     required:
                     - name
                     properties:
                       name:
-                        description: Name of the port.
+                        description: 'Name of the port: up to 15 letters, digits, `.`, `_` or `-`.'
                         type: string
                   device:
-                    description: A device of the Node.
+                    description: A network device that you create on the Nodes of the selected Pods. It must have
+                      no IP address, and no bridge, bond or VLAN may use it. The agent brings it up, raises its
+                      MTU to the Pod MTU, and disables its IPv6, forwarding and transmit offloads.
                     type: object
                     required:
                     - name
                     properties:
                       name:
-                        description: Name of the device.
+                        description: 'Name of the device: up to 15 letters, digits, `.`, `_` or `-`.'
                         type: string
                   geneve:
                     description: Geneve tunnel.
@@ -285,18 +294,18 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
                         - format: ipv6
                       vni:
-                        description: Identifier of the virtual network.
+                        description: 'Virtual network identifier. Default: 0.'
                         type: integer
                         minimum: 0
                         maximum: 16777215
                       destinationPort:
-                        description: UDP port of the far end.
+                        description: 'Remote UDP port. Default: 4789 for VXLAN, 6081 for Geneve.'
                         type: integer
                         minimum: 1
                         maximum: 65535
@@ -307,18 +316,18 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4
                         - format: ipv6
                       vni:
-                        description: Identifier of the virtual network.
+                        description: 'Virtual network identifier. Default: 0.'
                         type: integer
                         minimum: 0
                         maximum: 16777215
                       destinationPort:
-                        description: UDP port of the far end.
+                        description: 'Remote UDP port. Default: 4789 for VXLAN, 6081 for Geneve.'
                         type: integer
                         minimum: 1
                         maximum: 65535
@@ -329,7 +338,7 @@ spec:
                     - remoteIP
                     properties:
                       remoteIP:
-                        description: Far end of the tunnel.
+                        description: Unicast address of the tunnel's remote end.
                         type: string
                         oneOf:
                         - format: ipv4

@@ -7,7 +7,7 @@
 
 ``python -m openapi.generate`` writes the manifests to openapi/crds/, for ``kubectl apply -k`` and the lab.
 All names, bounds, defaults and messages must stay compatible with Antrea v2.7 clients. ``kubectl explain``
-shows the descriptions.
+and docs/reference/resources show the descriptions, so these also state the webhooks' rules.
 """
 
 from __future__ import annotations

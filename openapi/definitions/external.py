@@ -8,7 +8,7 @@ from openapi.definitions.shapes import conditions, ip
 
 
 def _entity() -> Schema:
-    endpoint = {"ip": ip("Address."), "name": string("Name of the endpoint.")}
+    endpoint = {"ip": ip("IP address."), "name": string("Name of the endpoint.")}
     port = {
         "protocol": choice("Transport protocol.", "TCP", "UDP", "SCTP"),
         "port": int_or_string("Port number."),
@@ -18,17 +18,25 @@ def _entity() -> Schema:
         "The desired state.",
         {
             "endpoints": items("Addresses of the entity.", record("One address.", endpoint)),
-            "ports": items("Ports that have names.", record("One port.", port)),
-            "externalNode": string("ExternalNode that the entity is an interface of."),
+            "ports": items("Named ports that policy rules can refer to.", record("One port.", port)),
+            "externalNode": string("Name of the ExternalNode whose agent enforces the entity's policies."),
         },
     )
-    return root("Something outside the cluster that policies can select by its labels.", spec)
+    return root(
+        "A workload outside the cluster that policies can select by its labels. The controller creates one "
+        "for each ExternalNode.",
+        spec,
+    )
 
 
 def _node() -> Schema:
-    addresses = items("Addresses of the interface.", ip("Address."), minItems=1)
+    addresses = items(
+        "Addresses of the interface. Without them, the condition Valid is False.",
+        ip("IP address."),
+        minItems=1,
+    )
     del addresses["items"]["description"]
-    interface = {"ips": addresses, "name": string("Name of the interface.")}
+    interface = {"ips": addresses, "name": string("Name of the interface, such as `eth0`.")}
     interfaces = items(
         "The one interface on which policies are enforced.",
         record("An interface.", interface),

@@ -14,33 +14,56 @@ def _reference(description: str, what: str) -> Schema:
 def _flow_destination() -> Schema:
     ipfix = {"transport": required(choice("Transport protocol.", "tcp", "udp", "tls"))}
     protocol = {
-        "ipfix": record("IPFIX.", ipfix),
-        "grpc": record("The FlowAggregator's gRPC service, over TLS."),
+        "ipfix": record("Sends IPFIX records.", ipfix),
+        "grpc": record("Set to `{}` to send to the flow aggregator with gRPC over TLS."),
     }
     tls = {
         "minTLSVersion": choice(
-            "Oldest version of TLS.", "VersionTLS12", "VersionTLS13", default="VersionTLS12"
+            "Minimum TLS version for IPFIX. gRPC accepts 1.2 and 1.3.",
+            "VersionTLS12",
+            "VersionTLS13",
+            default="VersionTLS12",
         ),
-        "serverName": string("Name that the server's certificate must have.", minLength=1),
-        "caConfigMap": required(_reference("ConfigMap with ca.crt.", "ConfigMap")),
-        "clientSecret": _reference("Secret with tls.crt and tls.key.", "Secret"),
+        "serverName": string(
+            "Name that the server's certificate must have. Default: `NAME.NAMESPACE.svc` for a Service, "
+            "otherwise the host of `address`.",
+            minLength=1,
+        ),
+        "caConfigMap": required(
+            _reference(
+                "ConfigMap with the CA certificate in `ca.crt`. Agents need permission to get it.",
+                "ConfigMap",
+            )
+        ),
+        "clientSecret": _reference(
+            "Secret with a client certificate in `tls.crt` and `tls.key`. Agents need permission to get it.",
+            "Secret",
+        ),
     }
-    protocols = items("Protocols; all if absent.", {"type": "string", "enum": ["tcp", "udp", "sctp"]})
+    protocols = items(
+        "Protocols of the connections to export. Default: all.",
+        {"type": "string", "enum": ["tcp", "udp", "sctp"]},
+    )
     timeout = "Seconds after which an {} flow is exported."
     spec = record(
         "The desired state.",
         {
             "address": required(
-                string("Host and port; the host may be namespace/service.", pattern="^.+:[0-9]+$")
+                string("The collector, as `HOST:PORT` or `NAMESPACE/SERVICE:PORT`.", pattern="^.+:[0-9]+$")
             ),
-            "protocol": required(record("How flows are sent.", protocol, **one_of(*protocol))),
-            "filter": record("Which flows are sent.", {"protocols": protocols}),
+            "protocol": required(record("Export protocol.", protocol, **one_of(*protocol))),
+            "filter": record("Restricts the exported flows.", {"protocols": protocols}),
             "activeFlowExportTimeoutSeconds": int32(timeout.format("active"), 1, default=5),
             "idleFlowExportTimeoutSeconds": int32(timeout.format("idle"), 1, default=15),
-            "tlsConfig": record("How the connection is protected.", tls),
+            "tlsConfig": record(
+                "TLS settings. Required for `grpc`, and for `ipfix` with the transport `tls`.", tls
+            ),
         },
     )
-    return root("Where agents send records of connections.", required(spec))
+    return root(
+        "A collector to which agents export flow records. Requires the feature gate FlowExporter.",
+        required(spec),
+    )
 
 
 FLOW_EXPORTER_DESTINATION = Definition(

@@ -19,10 +19,10 @@ def _agent() -> Schema:
     }
     network = {
         "transportInterface": string("Interface that carries traffic between Nodes."),
-        "transportInterfaceMTU": int32("MTU of that interface.", 0),
-        "podMTU": int32("MTU of Pods' interfaces.", 0),
+        "transportInterfaceMTU": int32("MTU of the transport interface, in bytes.", 0),
+        "podMTU": int32("MTU of Pod interfaces, in bytes.", 0),
         "transportInterfaceIPs": items(
-            "Addresses of that interface, one of a family.", {"type": "string"}, maxItems=2
+            "Addresses of the transport interface, one for each IP family.", {"type": "string"}, maxItems=2
         ),
     }
     return record(
@@ -34,11 +34,11 @@ def _agent() -> Schema:
             "nodeSubnets": strings("Pod subnets of the Node."),
             "ovsInfo": record("State of Open vSwitch.", ovs),
             "networkPolicyControllerInfo": policy_counts(),
-            "localPodNum": int32("Pods on the Node."),
+            "localPodNum": int32("Number of Pods on the Node."),
             "agentConditions": heartbeats("agent", *map(str, AgentCondition)),
             "apiPort": port_number("Port of the agent's API."),
             "apiCABundle": string("CA certificates of the agent's API.", format="byte"),
-            "nodePortLocalPortRange": string("Ports for NodePortLocal."),
+            "nodePortLocalPortRange": string("Range of Node ports that NodePortLocal allocates from."),
             "networkInfo": record("Network of the Node.", network),
         },
     )
@@ -53,7 +53,7 @@ def _controller() -> Schema:
             "nodeRef": object_reference("Node that the controller runs on."),
             "serviceRef": object_reference("Service of the controller."),
             "networkPolicyControllerInfo": policy_counts(),
-            "connectedAgentNum": int32("Agents that are connected."),
+            "connectedAgentNum": int32("Number of connected agents."),
             "controllerConditions": heartbeats("controller", "ControllerHealthy"),
             "apiPort": port_number("Port of the controller's API."),
         },

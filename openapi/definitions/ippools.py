@@ -16,7 +16,10 @@ from openapi.definitions.schema import (
 )
 from openapi.definitions.shapes import ip, ip_range, namespaced_name, usage
 
-TEXT = "Addresses for Pods that do not take theirs from the Node's subnet."
+TEXT = (
+    "Addresses for Pods in bridging mode and on secondary networks. Requires the feature gate AntreaIPAM. A "
+    "pool with allocated addresses cannot be deleted."
+)
 
 
 def _immutable(field: str) -> Schema:
@@ -24,19 +27,28 @@ def _immutable(field: str) -> Schema:
 
 
 def _v1beta1() -> Schema:
-    gateway = ip("Router of the subnet. Cannot be changed.") | _immutable("gateway")
+    gateway = ip("Gateway of the subnet. Cannot be changed.") | _immutable("gateway")
     prefix = integer(
-        "Length of the subnet's prefix. Cannot be changed.", 1, 127, **_immutable("prefixLength")
+        "Prefix length of the subnet; at most 31 for IPv4. Cannot be changed.",
+        1,
+        127,
+        **_immutable("prefixLength"),
     )
     subnet = {
         "gateway": required(gateway),
         "prefixLength": required(prefix),
-        "vlan": integer("VLAN of the subnet; 0 is none.", 0, 4094),
+        "vlan": integer("VLAN ID of the subnet. Default: 0, which means untagged.", 0, 4094),
     }
     spec = record(
         "The desired state.",
         {
-            "ipRanges": required(items("Ranges that addresses are taken from.", ip_range())),
+            "ipRanges": required(
+                items(
+                    "Ranges to allocate from. They must lie in the subnet, and cannot overlap each other or "
+                    "another IPPool. You can add ranges, but not change or remove them.",
+                    ip_range(),
+                )
+            ),
             "subnetInfo": required(record("Subnet of all ranges.", subnet)),
         },
     )
@@ -45,9 +57,9 @@ def _v1beta1() -> Schema:
 
 def _v1alpha2() -> Schema:
     each = ip_range(
-        gateway=ip("Router of the subnet."), prefixLength=integer("Length of the subnet's prefix.", 1, 128)
+        gateway=ip("Gateway of the subnet."), prefixLength=integer("Length of the subnet's prefix.", 1, 128)
     )
-    each["properties"]["vlan"] = integer("VLAN of the subnet; 0 is none.", 0, 4094)
+    each["properties"]["vlan"] = integer("VLAN ID of the subnet. Default: 0, which means untagged.", 0, 4094)
     spec = record(
         "The desired state.",
         {
@@ -63,17 +75,20 @@ def _status() -> Schema:
     stateful_set["properties"]["index"] = integer("Index of the Pod in the StatefulSet.")
     pod = namespaced_name("Pod that has the address.", "Pod", needed=False)
     pod["properties"] |= {
-        "containerID": string("Container of the Pod's network."),
+        "containerID": string("ID of the Pod's sandbox container."),
         "ifName": string("Interface of the Pod."),
         "nodeName": string("Node of the Pod. The agents of other Nodes cannot change this entry."),
     }
     address = {
         "ipAddress": string("The address."),
-        "phase": string("Allocated, Preallocated or Reserved."),
+        "phase": string(
+            "`Allocated` while a Pod has the address. For a StatefulSet, `Preallocated` before its first "
+            "use, and `Reserved` afterwards."
+        ),
         "owner": record("Owner of the address.", {"pod": pod, "statefulSet": stateful_set}),
     }
     return record(
-        "How the pool is used.",
+        "The pool's allocations.",
         {
             "ipAddresses": items("Allocated addresses.", record("One address.", address)),
             "usage": usage(),

@@ -37,7 +37,9 @@ def port_fields() -> dict[str, Schema]:
 
 def routing_fields() -> dict[str, Schema]:
     """Return the fields that a ServiceImport shares with a Service."""
-    client_ip = record("Affinity by client address.", {"timeoutSeconds": int32("Duration of the affinity.")})
+    client_ip = record(
+        "Affinity by client address.", {"timeoutSeconds": int32("Duration of the affinity, in seconds.")}
+    )
     return {
         "sessionAffinity": string("None or ClientIP."),
         "sessionAffinityConfig": record("Settings of the session affinity.", {"clientIP": client_ip}),
@@ -50,14 +52,16 @@ def routing_fields() -> dict[str, Schema]:
 def _conditions(types: str) -> Schema:
     reason = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"
     fields = {
-        "type": required(string(f"Aspect: {types}.", maxLength=316)),
+        "type": required(string(f"Type of the condition: {types}.", maxLength=316)),
         "status": required(choice("Whether the condition holds.", "True", "False", "Unknown")),
-        "reason": required(string("Cause, for programs.", minLength=1, maxLength=1024, pattern=reason)),
-        "message": required(string("Cause, for people.", maxLength=32768)),
+        "reason": required(
+            string("Machine-readable reason for the status.", minLength=1, maxLength=1024, pattern=reason)
+        ),
+        "message": required(string("Human-readable explanation of the status.", maxLength=32768)),
         "lastTransitionTime": required(string("When the status last changed.", format="date-time")),
         "observedGeneration": integer("Generation that the condition describes.", 0, format="int64"),
     }
-    return items("Latest observations of the state.", record("One aspect.", fields), **keyed_by("type"))
+    return items("Latest observations of the state.", record("A condition.", fields), **keyed_by("type"))
 
 
 def _service_export() -> Schema:

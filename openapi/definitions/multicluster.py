@@ -52,7 +52,14 @@ def _cluster_set(version: str) -> Version:
         spec["members"] = items("Unused.", record("A member cluster.", cluster))
     else:
         spec["clusterID"] = required(string("ID of this cluster."))
-    spec["leaders"] = required(items("The leader.", record("A cluster.", cluster), minItems=1, maxItems=1))
+    spec["leaders"] = required(
+        items(
+            "The leader cluster. Its `clusterID` cannot be changed.",
+            record("A cluster.", cluster),
+            minItems=1,
+            maxItems=1,
+        )
+    )
     status = {
         "totalClusters": int32("Clusters in clusterStatuses."),
         "readyClusters": int32("Clusters that are connected."),
@@ -131,7 +138,8 @@ def _endpoints() -> Schema:
 
 
 def _policy() -> Schema:
-    return dict(Scope(cluster=True).policy()["properties"]["spec"])
+    spec: Schema = Scope(cluster=True).policy()["properties"]["spec"]
+    return spec | {"description": "Spec of the ClusterNetworkPolicy that each member creates."}
 
 
 def _subject(kinds: str) -> dict[str, Schema]:
@@ -150,13 +158,18 @@ def _resource_export() -> Schema:
         "endpoints": _endpoints(),
         "clusterInfo": _cluster_info(),
         "clusterNetworkPolicy": _policy(),
-        "labelIdentity": record("Labels in use.", {"normalizedLabel": string("Namespace and Pod labels.")}),
+        "labelIdentity": record(
+            "A set of labels that Pods of the member have.",
+            {"normalizedLabel": string("Namespace and Pod labels.")},
+        ),
         "externalEntity": record("Unused."),
     }
     return root(
         "A resource that a member or an administrator publishes to the ClusterSet.",
         record("The resource.", spec),
-        record("The leader's result.", {"conditions": _conditions("Succeeded", "Failure")}),
+        record(
+            "Whether the leader accepted the export.", {"conditions": _conditions("Succeeded", "Failure")}
+        ),
     )
 
 

@@ -33,7 +33,11 @@ def _list_map(key: str) -> Schema:
 
 
 def _node_config() -> Schema:
-    vlans = strings("VLANs that the interface carries: 7, 100-200.", pattern=VLANS)
+    vlans = strings(
+        "VLAN IDs or ranges up to 4094 that the interface carries, such as `100-200`. Include `0` for "
+        "untagged networks. Default: all.",
+        pattern=VLANS,
+    )
     interface = {
         "name": required(string("Name of the interface.", **INTERFACE)),
         "allowedVLANs": vlans | {"x-kubernetes-list-type": "set"},
@@ -47,7 +51,7 @@ def _node_config() -> Schema:
     bridge = {
         "bridgeName": required(string("Name of the bridge. Cannot be changed.", **INTERFACE)),
         "physicalInterfaces": interfaces,
-        "enableMulticastSnooping": boolean("Whether the bridge learns multicast members.", default=False),
+        "enableMulticastSnooping": boolean("Enables multicast snooping on the bridge.", default=False),
     }
     bridges = items(
         "OVS bridges for secondary networks.",
@@ -59,11 +63,14 @@ def _node_config() -> Schema:
     spec = record(
         "The desired state.",
         {
-            "nodeSelector": required(selector("Nodes that this applies to.", typed=False)),
-            "secondaryNetwork": record("Networks besides the Pods' own.", {"ovsBridges": bridges}),
+            "nodeSelector": required(selector("Selects the Nodes to configure.", typed=False)),
+            "secondaryNetwork": record("Settings for secondary networks.", {"ovsBridges": bridges}),
         },
     )
-    text = "Configuration of Nodes chosen by their labels. The oldest that matches a Node applies."
+    text = (
+        "Configures the secondary network bridge of selected Nodes. If several select a Node, the oldest "
+        "applies."
+    )
     return root(text, required(spec))
 
 
@@ -75,29 +82,45 @@ def _session_settings() -> dict[str, Schema]:
     """Return the peer fields that upstream lacks. The agent applies the defaults, so none are stored."""
     bfd = {
         "enabled": required(boolean("Whether to use BFD.")),
-        "minReceiveIntervalMilliseconds": int32("Interval of the peer's packets. Default: 300.", 10, 60000),
-        "minTransmitIntervalMilliseconds": int32("Interval of the Node's packets. Default: 300.", 10, 60000),
+        "minReceiveIntervalMilliseconds": int32(
+            "Minimum interval between the peer's BFD packets. Default: 300.", 10, 60000
+        ),
+        "minTransmitIntervalMilliseconds": int32(
+            "Minimum interval between the Node's BFD packets. Default: 300.", 10, 60000
+        ),
         "detectionMultiplier": int32("Missed packets that end the session. Default: 3.", 1, 255),
     }
     return {
         "gracefulRestartEnabled": boolean("Whether to offer graceful restart. Default: true."),
-        "holdTimeSeconds": int32("Silence that ends the session. Default: 90.", 3, 65535),
-        "keepaliveIntervalSeconds": int32("Must be below the hold time. Default: a third of it.", 1, 65534),
+        "holdTimeSeconds": int32(
+            "Time without a message after which the session ends. Default: 90.", 3, 65535
+        ),
+        "keepaliveIntervalSeconds": int32(
+            "Interval between keepalives; ignored unless it is below `holdTimeSeconds`. Default: a third of "
+            "the negotiated hold time.",
+            1,
+            65534,
+        ),
         "connectRetrySeconds": int32("Timeout of a connection attempt. Default: 5.", 2, 65535),
         "idleHoldTimeAfterResetSeconds": int32("Pause after a session error. Default: 2.", 1, 3600),
-        "bfd": record("Bidirectional Forwarding Detection.", bfd),
+        "bfd": record("Bidirectional Forwarding Detection. Off by default.", bfd),
     }
 
 
 def _drain_on_taints() -> Schema:
     toleration = {
-        "key": string("Key of the taint. Empty with Exists matches all."),
-        "operator": choice("Default: Equal.", "Equal", "Exists"),
+        "key": string("Key of the taint. With `Exists`, an empty key matches all taints."),
+        "operator": choice("How the taint's value is compared. Default: `Equal`.", "Equal", "Exists"),
         "value": string("Value of the taint, for Equal."),
         "effect": choice("Effect of the taint. Default: all.", "NoSchedule", "PreferNoSchedule", "NoExecute"),
     }
     fields = {
-        "enabled": required(boolean("True: on any NoSchedule or NoExecute taint. False: never.")),
+        "enabled": required(
+            boolean(
+                "If true, a Node withdraws the routes while it has a NoSchedule or NoExecute taint that is "
+                "not tolerated. If false, neither taints nor cordoning withdraw them."
+            )
+        ),
         "tolerations": items("Taints to ignore.", record("A toleration, as in a Pod.", toleration)),
     }
     return record(
@@ -110,45 +133,57 @@ def _bgp() -> Schema:
     peer = {
         "address": required(ip("Address of the peer.")),
         "port": int32("BGP port of the peer.", 1, 65535, default=179),
-        "asn": required(_asn("Autonomous system of the peer.")),
-        "multihopTTL": int32("Hops that the peer may be away.", 1, 255, default=1),
+        "asn": required(_asn("AS number of the peer. If it equals `localASN`, the session is iBGP.")),
+        "multihopTTL": int32(
+            "TTL of BGP packets. An eBGP peer outside the Node's subnets needs 2 or more.", 1, 255, default=1
+        ),
         "gracefulRestartTimeSeconds": int32(
             "Seconds that the peer keeps routes during a restart.", 1, 3600, default=120
         ),
         **_session_settings(),
     }
-    members = items("Autonomous systems of the confederation.", _asn("Member."))
+    members = items("AS numbers of the confederation's other members.", _asn("Member."))
     del members["items"]["description"]
-    confederation = {"identifier": _asn("Number of the confederation."), "memberASNs": members}
+    confederation = {
+        "identifier": _asn("AS number that peers outside the confederation see."),
+        "memberASNs": members,
+    }
     ip_types = items(
-        "Addresses of Services that are advertised.",
+        "Types of Service addresses to advertise.",
         {"type": "string", "enum": ["ClusterIP", "LoadBalancerIP", "ExternalIP"]},
     )
     advertisements = {
-        "service": record("Advertise addresses of Services.", {"ipTypes": ip_types}),
-        "pod": record("Advertise the Node's Pod subnets, if present."),
-        "egress": record("Advertise Egress addresses of the Node, if present."),
+        "service": record("Advertises Service addresses.", {"ipTypes": ip_types}),
+        "pod": record("Set to `{}` to advertise the Node's Pod CIDRs."),
+        "egress": record("Set to `{}` to advertise the Egress IPs that the Node holds."),
     }
     spec = record(
         "The desired state.",
         {
-            "nodeSelector": required(selector("Nodes that this applies to.", typed=False)),
-            "localASN": required(_asn("Autonomous system of the Nodes.")),
-            "listenPort": int32("BGP port of the Nodes.", 1, 65535, default=179),
+            "nodeSelector": required(selector("Selects the Nodes to configure.", typed=False)),
+            "localASN": required(_asn("AS number of the Nodes; in a confederation, their member AS.")),
+            "listenPort": int32("TCP port on which the Nodes accept BGP sessions.", 1, 65535, default=179),
             "confederation": record("Confederation that the Nodes belong to.", confederation),
-            "advertisements": record("What is advertised.", advertisements),
-            "bgpPeers": items("BGP peers.", record("A router.", peer)),
+            "advertisements": record("Addresses to advertise. Default: none.", advertisements),
+            "bgpPeers": items("Routers that each selected Node peers with.", record("A router.", peer)),
             "drainOnTaints": _drain_on_taints(),
         },
     )
-    text = "What Nodes advertise over BGP, and to whom. The oldest that matches a Node applies."
+    text = (
+        "Makes Nodes advertise Service, Egress and Pod addresses to BGP peers. If several select a Node, "
+        "the oldest applies. Requires the feature gate BGPPolicy."
+    )
     return root(text, required(spec))
 
 
 def _latency() -> Schema:
     interval = int32("Seconds between two probes of a Node.", 1, default=60)
     spec = record("The desired state.", {"pingIntervalSeconds": required(interval)})
-    schema = root("Nodes measure how long packets take between them. Its name is default.", required(spec))
+    schema = root(
+        "Makes Nodes measure the latency to each other. The object must be named `default`. Requires the "
+        "feature gate NodeLatencyMonitor.",
+        required(spec),
+    )
     name = {"type": "string", "pattern": "^default$"}
     schema["properties"]["metadata"] = {"type": "object", "properties": {"name": name}}
     return schema

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from apis.antrea.packetcaptures import FILE_SERVER_SECRET, ICMP_TYPES
 from openapi.definitions.resource import AGE, Column, Definition, Version, root
 from openapi.definitions.schema import (
     Schema,
@@ -46,36 +47,51 @@ def _end(what: str) -> Schema:
         "name": required(string("Name of the Pod.")),
     }
     return record(
-        f"{what} of the packets: a Pod or an address.",
-        {"pod": record("A Pod.", pod), "ip": ip("An address.")},
+        f"{what} of the packets: a Pod or an address. Default: any.",
+        {"pod": record("A Pod.", pod), "ip": ip("An address of the family `packet.ipFamily`.")},
         **cel(POD_OR_IP),
     )
 
 
 def _messages(protocol: str) -> Schema:
+    names = ", ".join(f"`{name}`" for name in ICMP_TYPES[protocol.lower()])
     message = {
-        "type": required(int_or_string(f"{protocol} type, by number or name.")),
+        "type": required(int_or_string(f"{protocol} type: a number from 0 to 255, or one of {names}.")),
         "code": integer(f"{protocol} code; all if absent.", 0, 255),
     }
     return record(
         f"{protocol} messages.",
-        {"messages": items("Messages that are captured; all if absent.", record("One.", message))},
+        {
+            "messages": items(
+                "Up to 32 messages, any of which can match. Default: all.", record("A message type.", message)
+            )
+        },
     )
 
 
 def _transport_header() -> Schema:
     flag = {
-        "value": required(integer("Flags that are set.", 0, 255)),
-        "mask": integer("Flags to compare.", 0, 255),
+        "value": required(
+            integer(
+                "Value that the masked flags must have: a sum of FIN 1, SYN 2, RST 4, PSH 8, ACK 16 and URG "
+                "32.",
+                0,
+                255,
+            )
+        ),
+        "mask": integer("Flags to compare, including all of `value`. Default: `value`.", 0, 255),
     }
     tcp = transport_ports("TCP") | {
-        "flags": items("TCP flags, any of which must match.", record("One.", flag))
+        "flags": items(
+            "Up to 32 flag combinations, any of which can match. Default: all.",
+            record("A combination of flags.", flag),
+        )
     }
     return record(
-        "Header of the transport protocol.",
+        "Filter on the transport header. It must agree with `protocol` and `ipFamily`.",
         {
-            "udp": record("UDP.", transport_ports("UDP")),
-            "tcp": record("TCP.", tcp),
+            "udp": record("Matches UDP packets.", transport_ports("UDP")),
+            "tcp": record("Matches TCP packets.", tcp),
             "icmp": _messages("ICMP"),
             "icmpv6": _messages("ICMPv6"),
         },
@@ -85,15 +101,23 @@ def _transport_header() -> Schema:
 
 def _spec() -> Schema:
     first = record(
-        "The first packets that match.", {"number": required(int32("How many packets are captured."))}
+        "The first packets that match.",
+        {"number": required(int32("Number of packets to capture; at least 1."))},
     )
     file_server = {
-        "url": string("SFTP address with a port that the file is sent to.", pattern=FILE_SERVER_URL),
-        "hostPublicKey": string("The server's SSH public key in wire format.", format="byte"),
+        "url": string("Upload directory, as `sftp://HOST:PORT/DIRECTORY`.", pattern=FILE_SERVER_URL),
+        "hostPublicKey": string(
+            "The server's SSH host key: the second word of its public key file. Without it, any server is "
+            "trusted.",
+            format="byte",
+        ),
     }
     packet = {
         "ipFamily": choice("IP family.", "IPv4", "IPv6", default="IPv4"),
-        "protocol": int_or_string("Transport protocol, by number or name."),
+        "protocol": int_or_string(
+            "`TCP`, `UDP`, `ICMP`, `ICMPv6`, or a protocol number from 0 to 255. Default: that of "
+            "`transportHeader`, or any."
+        ),
         "transportHeader": _transport_header(),
     }
     directions = ("SourceToDestination", "DestinationToSource", "Both")
@@ -102,14 +126,22 @@ def _spec() -> Schema:
         {
             "source": _end("Sender"),
             "destination": _end("Receiver"),
-            "packet": record("Packets that are captured; all if absent.", packet),
+            "packet": record("Packet filter. Default: all IPv4 packets.", packet),
             "direction": choice("Direction of the packets.", *directions, default=directions[0]),
-            "capturePoint": choice("Which end captures, if both are Pods.", "Source", "Destination"),
+            "capturePoint": choice(
+                "The Pod at which to capture. Default: the source if it is a Pod, otherwise the destination.",
+                "Source",
+                "Destination",
+            ),
             "timeout": integer("Seconds until the capture ends.", 1, 300, default=60),
             "captureConfig": required(
                 record("When the capture ends.", {"firstN": first}, **one_of("firstN"))
             ),
-            "fileServer": record("Where the file is sent, besides staying with the agent.", file_server),
+            "fileServer": record(
+                f"SFTP server to upload a copy of the file to. The Secret `{FILE_SERVER_SECRET}` in Antrea's "
+                "Namespace must have `username` and `password`, and you need permission to get it.",
+                file_server,
+            ),
         },
         **cel(A_POD, POD_AT_SOURCE, POD_AT_DESTINATION),
     )
@@ -123,7 +155,7 @@ def _status() -> Schema:
             "numberCaptured": integer("Packets captured so far."),
             "numberDropped": integer("Matching packets that the capture missed because it was too slow."),
             "nodeName": string("The Node that captures."),
-            "filePath": string("Where the file is: agent's Pod and path."),
+            "filePath": string("Location of the pcapng file."),
             "conditions": conditions(*kinds),
         },
     )
@@ -140,7 +172,11 @@ PACKET_CAPTURE = Definition(
     [
         Version(
             "v1alpha1",
-            root("A request to capture packets of a Pod.", required(_spec()), _status()),
+            root(
+                "A request to capture a Pod's packets to a file. Requires the feature gate PacketCapture.",
+                required(_spec()),
+                _status(),
+            ),
             [
                 Column("Source-Pod", ".spec.source.pod", priority=10),
                 Column("Destination-Pod", ".spec.destination.pod", priority=10),

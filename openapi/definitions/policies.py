@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from apis.antrea.tiers import BUILT_IN, DEFAULT_TIER
 from openapi.definitions.resource import AGE, Column, Definition, Version, root
 from openapi.definitions.schema import (
     Schema,
@@ -29,6 +30,7 @@ METHODS = ("GET", "POST", "PUT", "HEAD", "DELETE", "TRACE", "OPTIONS", "CONNECT"
 IGMP_QUERY = 0x11
 IGMP_REPORTS = (0x12, 0x16, 0x22)  # of versions 1, 2 and 3
 SCOPES = ("Cluster", "ClusterSet")
+_EXCLUSIVE = ("group", "serviceAccount", "service", "nodeSelector")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,13 +41,19 @@ class Scope:
 
     @property
     def group(self) -> Schema:
-        what = "ClusterGroup" if self.cluster else "Group of the policy's Namespace"
-        return string(f"{what}, for its members.")
+        if self.cluster:
+            return string("Name of a ClusterGroup. A group that does not exist selects nothing.")
+        return string(
+            "Name of a Group in the policy's Namespace. A group that does not exist selects nothing. "
+            "In `appliedTo`, it must not select Pods of other Namespaces."
+        )
 
     @property
     def pods(self) -> Schema:
-        where = "all Namespaces unless some are selected" if self.cluster else "the policy's Namespace"
-        return selector(f"Pods, in {where}.")
+        where = (
+            "all Namespaces, or in those of `namespaceSelector`" if self.cluster else "the policy's Namespace"
+        )
+        return selector(f"Selects Pods in {where}.")
 
     def applied_to(self) -> Schema:
         fields = self._workloads()
@@ -53,11 +61,18 @@ class Scope:
             fields |= {
                 "serviceAccount": _service_account(),
                 "service": _node_port_service(),
-                "nodeSelector": selector("Nodes themselves."),
+                "nodeSelector": selector(
+                    "Selects Nodes, to filter their own traffic. Requires the feature gate "
+                    "NodeNetworkPolicy. The rules cannot use `Pass`, `fqdn`, `toServices`, named ports, "
+                    "`igmp` or `l7Protocols`."
+                ),
             }
         else:
             fields["externalEntitySelector"] = _external_entities()
-        return items("What the policy applies to. Not together with appliedTo in rules.", _one(fields))
+        return items(
+            "Workloads that the policy applies to. Set `appliedTo` either here or in every rule, not both.",
+            self._entry(fields),
+        )
 
     def rule_applied_to(self, ingress: bool) -> Schema:
         fields = self._workloads()
@@ -65,22 +80,29 @@ class Scope:
             fields["serviceAccount"] = _service_account()
             if ingress:
                 fields["service"] = _node_port_service()
-        return items("What this rule applies to, where the policy itself does not say.", _one(fields))
+        return items(
+            "Workloads that this rule applies to. Required without `spec.appliedTo`, and forbidden with it.",
+            self._entry(fields),
+        )
 
     def _workloads(self) -> dict[str, Schema]:
         """Return the appliedTo fields shared by rules and policies."""
         fields = {"podSelector": self.pods, "group": self.group}
         if self.cluster:
-            fields["namespaceSelector"] = selector("Namespaces, for all or some of their Pods.")
+            fields["namespaceSelector"] = selector(
+                "Selects all Pods of these Namespaces, unless another selector of the entry narrows them."
+            )
         return fields
 
     def peers(self, ingress: bool) -> Schema:
         pods = "all Namespaces" if self.cluster else "the policy's Namespace"
         fields = {
-            "podSelector": selector(f"Pods, in {pods} unless some are selected."),
-            "namespaceSelector": selector("Namespaces, for all or some of their Pods."),
-            "nodeSelector": selector("Nodes, by their own addresses."),
-            "ipBlock": ip_block("A range of addresses."),
+            "podSelector": selector(f"Selects Pods in {pods}, unless the entry selects Namespaces."),
+            "namespaceSelector": selector(
+                "Selects all Pods of these Namespaces, unless another selector of the entry narrows them."
+            ),
+            "nodeSelector": selector("Selects Nodes. Matches their own addresses, not those of their Pods."),
+            "ipBlock": ip_block("Matches a range of IP addresses."),
             "group": self.group,
         }
         if self.cluster:
@@ -88,29 +110,69 @@ class Scope:
         else:
             fields["externalEntitySelector"] = _external_entities()
         if ingress:
-            fields["scope"] = choice("How far selectors reach: this cluster or its ClusterSet.", *SCOPES)
-            return items("Where the traffic comes from; anywhere if absent.", _one(fields))
-        fields["fqdn"] = string("Domain name, exact or with wildcards (*).")
-        return items("Where the traffic goes; anywhere if absent.", _one(fields))
+            fields["scope"] = choice(
+                "With `ClusterSet`, the entry selects Pods in all member clusters. That requires "
+                "`enableStretchedNetworkPolicy`. Default: `Cluster`.",
+                *SCOPES,
+            )
+            return items(
+                "Sources, any of which can match. If absent or empty, all sources match.", self._entry(fields)
+            )
+        fields["fqdn"] = string(
+            "Domain name of letters, digits, `-`, `.` and `*`; case is ignored. `*` matches any characters, "
+            "including dots: `*.example.com` matches `a.b.example.com`, but not `example.com`. The Pod's "
+            "DNS queries must be allowed separately."
+        )
+        return items(
+            "Destinations, any of which can match. If absent or empty, all destinations match. Traffic to a "
+            "Service is matched by its endpoint's address and port. A rule with a multicast `ipBlock` must "
+            "be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.",
+            self._entry(fields),
+        )
 
     def services(self) -> Schema:
-        reach = "Whether the Service is of this cluster or of its ClusterSet."
+        reach = (
+            "`ClusterSet` selects the imported multi-cluster Service instead of the local one. Default: "
+            "`Cluster`."
+        )
         namespace = string("Namespace of the Service.")
         if not self.cluster:
-            namespace["description"] += " The policy's if absent."
+            namespace["description"] += " Default: the policy's Namespace."
         fields = {
             "name": required(string("Name of the Service.")),
             "namespace": required(namespace) if self.cluster else namespace,
             "scope": choice(reach, *SCOPES) if self.cluster else string(reach),
         }
-        return items("Services that the traffic goes to. Not with to or ports.", record("A Service.", fields))
+        return items(
+            "Destination Services. Direct connections to their Pods do not match. Requires AntreaProxy. "
+            "Cannot be combined with `to`, `ports`, `protocols` or `l7Protocols`.",
+            record("A Service.", fields),
+        )
 
     def rules(self, ingress: bool) -> Schema:
         fields = {
-            "action": required(choice("What happens to the traffic.", "Allow", "Drop", "Reject", "Pass")),
+            "action": required(
+                choice(
+                    "What happens to the traffic. `Drop` discards it silently, and `Reject` also notifies "
+                    "the client. `Pass` skips the remaining Antrea rules, so that Kubernetes "
+                    "NetworkPolicies and then the `baseline` tier decide. `Pass` is not allowed in that "
+                    "tier.",
+                    "Allow",
+                    "Drop",
+                    "Reject",
+                    "Pass",
+                )
+            ),
             "name": string("Name of the rule, unique in the policy. Generated if absent."),
-            "enableLogging": boolean("Whether packets that match are logged."),
-            "logLabel": string("Text that marks this rule's log lines.", pattern=LOG_LABEL),
+            "enableLogging": boolean(
+                "Logs matching traffic to the Node's `np.log`, or to the kernel log in a policy for Nodes. "
+                "Default: `false`."
+            ),
+            "logLabel": string(
+                "Text to add to the rule's log lines: up to 63 letters, digits, `-`, `_` or `.`. The kernel "
+                "log keeps only 12.",
+                pattern=LOG_LABEL,
+            ),
             "ports": _ports(),
             "protocols": _protocols(ingress),
             "l7Protocols": _l7_protocols(),
@@ -119,14 +181,25 @@ class Scope:
         if not ingress:
             fields["toServices"] = self.services()
         fields["appliedTo"] = self.rule_applied_to(ingress)
-        direction = "coming to" if ingress else "leaving"
-        text = f"Rules for traffic {direction} what is selected; the first that matches decides."
-        return items(text, record("One rule.", fields))
+        direction = "to" if ingress else "from"
+        text = (
+            f"Rules for connections {direction} the selected workloads. The first matching rule decides. If "
+            "none matches, the next policy is evaluated. Replies are always allowed."
+        )
+        return items(
+            text,
+            record(
+                "A rule matches a connection if a peer matches, and also an entry of `ports` or "
+                "`protocols`. Without either list, it matches all ports and protocols.",
+                fields,
+            ),
+        )
 
     def policy(self) -> Schema:
-        kind = "in the whole cluster" if self.cluster else "in its Namespace"
+        kind = "in the whole cluster" if self.cluster else "in one Namespace"
+        tiers = ", ".join(f"`{name}`" for name in BUILT_IN)
         priority = {
-            "description": "Order inside the tier: lower goes first.",
+            "description": "Order within the tier: lower values are evaluated first. Can be a fraction.",
             "type": "number",
             "format": "float",
             "minimum": 1.0,
@@ -135,87 +208,166 @@ class Scope:
         spec = record(
             "The desired state.",
             {
-                "tier": string("Tier that the policy belongs to; application if absent."),
+                "tier": string(
+                    f"Name of an existing Tier. The built-in ones, in order of evaluation, are {tiers}. Only "
+                    f"`baseline` comes after Kubernetes NetworkPolicies. Default: `{DEFAULT_TIER}`."
+                ),
                 "priority": required(priority),
                 "appliedTo": self.applied_to(),
                 "ingress": self.rules(ingress=True),
                 "egress": self.rules(ingress=False),
             },
         )
-        return root(f"Rules for workloads {kind}, with tiers and priorities.", spec, _status())
+        return root(
+            f"Ordered rules that allow or deny the traffic of workloads {kind}. Unlike a Kubernetes "
+            "NetworkPolicy, it does not isolate them: to deny other traffic, end with a `Drop` rule.",
+            spec,
+            _status(),
+        )
 
-
-def _one(fields: dict[str, Schema]) -> Schema:
-    return record("A selection. If fields are combined, all must match.", fields)
+    def _entry(self, fields: dict[str, Schema]) -> Schema:
+        """Build the schema of a peer or an appliedTo entry, and describe which fields exclude each other."""
+        alone = ", ".join(f"`{name}`" for name in fields if name in _EXCLUSIVE)
+        text = f"All selectors of one entry must match. Each of these excludes all other fields: {alone}. "
+        if ignoring := " or ".join(f"`{name}`" for name in ("ipBlock", "fqdn") if name in fields):
+            text += f"Do not combine {ignoring} with other fields either: only one of them takes effect. "
+        if self.cluster:
+            return record(text + "An empty entry is rejected; `podSelector: {}` selects all Pods.", fields)
+        return record(text + "An empty entry selects all Pods of the policy's Namespace.", fields)
 
 
 def _service_account() -> Schema:
-    return namespaced_name("ServiceAccount, for the Pods that run under it.", "ServiceAccount")
+    return namespaced_name("Selects the Pods that run as this ServiceAccount.", "ServiceAccount")
 
 
 def _external_entities() -> Schema:
-    return selector("ExternalEntities, in the policy's Namespace unless others are selected.")
+    return selector(
+        "Selects ExternalEntities, by default in the policy's Namespace. Cannot be combined with "
+        "`podSelector`."
+    )
 
 
 def _node_port_service() -> Schema:
-    return namespaced_name("Service whose NodePort traffic is selected.", "Service")
+    return namespaced_name(
+        "Selects a Service, to filter traffic to its NodePorts and load balancer addresses. Requires "
+        "`proxyAll`. All entries of the list must then be Services, and can have only ingress rules whose "
+        "peers are `ipBlock`s.",
+        "Service",
+    )
 
 
 def _namespaces() -> Schema:
     fields = {
-        "match": choice("Self: the Namespace of the workload that the policy applies to.", "Self"),
-        "sameLabels": strings("Labels that have one value in both Namespaces."),
+        "match": choice("`Self` selects the Pod's own Namespace.", "Self"),
+        "sameLabels": strings(
+            "One or more label keys. Selects the Namespaces that have the same values for them as the Pod's "
+            "own. If the Pod's Namespace lacks one of the labels, the entry matches nothing."
+        ),
     }
-    return record("Namespaces in relation to that of the workload.", fields, minProperties=1, maxProperties=1)
+    return record(
+        "Selects Namespaces relative to each Pod that the rule applies to. `podSelector` can narrow their "
+        "Pods. Cannot be combined with `namespaceSelector`.",
+        fields,
+        minProperties=1,
+        maxProperties=1,
+    )
 
 
 def _ports() -> Schema:
     fields = {
-        "protocol": choice("Transport protocol; TCP if absent.", "TCP", "UDP", "SCTP"),
-        "port": int_or_string("Destination port, by number or by the name that a container gives it."),
-        "endPort": integer("Last destination port of a range that begins with port."),
-        "sourcePort": integer("Source port."),
-        "sourceEndPort": integer("Last source port of a range that begins with sourcePort."),
+        "protocol": choice("Transport protocol. Default: `TCP`.", "TCP", "UDP", "SCTP"),
+        "port": int_or_string(
+            "Destination port: a number from 1 to 65535, or the name of a port of the destination Pod. "
+            "Default: all ports."
+        ),
+        "endPort": integer(
+            "Last destination port of a range, from `port` to 65535. Requires a numeric `port`."
+        ),
+        "sourcePort": integer("Source port, from 1 to 65535. Default: all ports."),
+        "sourceEndPort": integer(
+            "Last source port of a range, from `sourcePort` to 65535. Requires `sourcePort`."
+        ),
     }
-    return items("Ports; all if absent.", record("A port or a range of ports.", fields))
+    return items("TCP, UDP or SCTP ports to match.", record("A port or a range of ports.", fields))
 
 
 def _protocols(ingress: bool) -> Schema:
     icmp = {
-        "icmpType": integer("ICMP type; all if absent.", 0, 255),
-        "icmpCode": integer("ICMP code; all if absent.", 0, 255),
+        "icmpType": integer(
+            "Message type. An echo request is 8 in IPv4 and 128 in IPv6. Default: all types.", 0, 255
+        ),
+        "icmpCode": integer("Message code. Default: all codes.", 0, 255),
     }
     igmp_types = (IGMP_QUERY,) if ingress else IGMP_REPORTS
+    meaning = "17 is a query" if ingress else "18, 22 and 34 are the reports of IGMPv1, v2 and v3"
     igmp = {
-        "igmpType": choice("IGMP message type.", *igmp_types),
-        "groupAddress": ip("Multicast group that the message is about."),
+        "igmpType": choice(f"Message type: {meaning}. Default: all types.", *igmp_types),
+        "groupAddress": ip(
+            "IPv4 multicast address of the group; queries use 224.0.0.1. Default: all groups."
+        ),
     }
-    fields = {"icmp": record("ICMP messages.", icmp), "igmp": record("IGMP messages.", igmp)}
+    fields = {
+        "icmp": record("Matches ICMP and ICMPv6 messages.", icmp),
+        "igmp": record(
+            "Matches IGMP messages. The action must be `Allow` or `Drop`. Neither this rule nor a later one "
+            "can have `from`, `to`, `toServices` or `ports`; egress rules count as later than ingress "
+            "rules. No rule of the policy can have `icmp`.",
+            igmp,
+        ),
+    }
     each = record("One protocol.", fields, **one_of("icmp", "igmp"))
-    return items("Protocols that have no ports.", each)
+    return items("ICMP or IGMP messages to match.", each)
 
 
 def _l7_protocols() -> Schema:
     http = {
-        "host": string("Host of the request, exact or with wildcards."),
+        "host": string(
+            "The Host header, or the host of a proxy request or CONNECT, without the port. Case is ignored. "
+            "A `*` at the start or end is a wildcard."
+        ),
         "method": choice("Method of the request.", *METHODS),
-        "path": string("Path of the request, exact or with wildcards."),
+        "path": string(
+            "The path with its query: `/api` does not match `/api?page=2`, but `/api*` does. A `*` at the "
+            "start or end is a wildcard; one at the start does not reach into the query. A request with a "
+            "`..` segment matches no path."
+        ),
     }
-    tls = {"sni": string("Server name that the client indicates.")}
-    fields = {"http": record("HTTP requests.", http), "tls": record("TLS connections.", tls)}
+    tls = {
+        "sni": string(
+            "Server name in the ClientHello; a client that sends none does not match. Case is ignored. A "
+            "`*` at the start or end is a wildcard."
+        )
+    }
+    fields = {
+        "http": record(
+            "Allows HTTP requests that match all of the fields that are set; `{}` allows all. The rule's "
+            "`ports` must be TCP, and it cannot have `protocols`.",
+            http,
+        ),
+        "tls": record("Allows TLS connections; `{}` allows all.", tls),
+    }
     each = record("One protocol.", fields, **one_of("http", "tls"))
-    return items("Application protocols that are let through.", each)
+    return items(
+        "Restricts the connections that the rule matches. Those that match no entry are reset, and later "
+        "rules are not evaluated. Requires the action `Allow` and the feature gate L7NetworkPolicy.",
+        each,
+    )
 
 
 def _status() -> Schema:
     return record(
-        "The realization status.",
+        "Whether the Nodes enforce the policy.",
         {
-            "phase": string("Pending, Realizing, Realized or Failed."),
-            "observedGeneration": integer("Generation of the policy that the other fields are about."),
-            "currentNodesRealized": integer("Nodes that have realized it."),
-            "desiredNodesRealized": integer("Nodes that must realize it."),
-            "conditions": conditions("Realizable", "RealizationFailure"),
+            "phase": string(
+                "`Pending`, `Realizing`, `Realized` once all of its Nodes enforce the policy, or `Failed`. "
+                "The conditions explain a failure."
+            ),
+            "observedGeneration": integer("Generation of the policy that the status describes."),
+            "currentNodesRealized": integer("Number of Nodes that enforce this generation."),
+            "desiredNodesRealized": integer("Number of Nodes that must enforce the policy."),
+            "conditions": conditions(
+                "Realizable", "RealizationFailure", "WaitingForMulticluster", "ScopeIgnored"
+            ),
         },
     )
 

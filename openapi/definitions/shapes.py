@@ -28,7 +28,9 @@ def selector(description: str, *, typed: bool = True, checked_values: bool = Tru
     accepts any strings.
     """
     pattern = {"pattern": LABEL_VALUE} if checked_values else {}
-    labels = mapping("Labels that must all be there.", {"type": "string", "pattern": LABEL_VALUE})
+    labels = mapping(
+        "Labels that an object must have, with these values.", {"type": "string", "pattern": LABEL_VALUE}
+    )
     if not typed:
         labels = {
             "description": labels["description"],
@@ -36,17 +38,21 @@ def selector(description: str, *, typed: bool = True, checked_values: bool = Tru
             "x-kubernetes-preserve-unknown-fields": True,
         }
     expression = record(
-        "One condition on a label.",
+        "A requirement for one label.",
         {
             "key": string("Key of the label."),
             "operator": choice("How the label is compared.", "In", "NotIn", "Exists", "DoesNotExist"),
-            "values": strings("Values for In and NotIn.", **pattern),
+            "values": strings(
+                "Label values. `In` and `NotIn` need at least one; the other operators take none.", **pattern
+            ),
         },
     )
     return record(
         description,
         {
-            "matchExpressions": items("Conditions that must all hold.", expression),
+            "matchExpressions": items(
+                "Requirements that an object must all meet, in addition to `matchLabels`.", expression
+            ),
             "matchLabels": labels,
         },
     )
@@ -65,12 +71,10 @@ def ip_block(description: str) -> Schema:
     return record(
         description,
         {
-            "cidr": cidr("The addresses, as address/prefix length."),
-            "except": items(
-                "Ranges inside cidr that are left out.", {"type": "string", "format": "cidr"}
-            ),
+            "cidr": cidr("IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set."),
+            "except": items("Smaller ranges inside `cidr` to exclude.", {"type": "string", "format": "cidr"}),
         },
-    )  # fmt: skip
+    )
 
 
 def port_number(description: str, **rules: Any) -> Schema:
@@ -101,12 +105,12 @@ def object_reference(description: str) -> Schema:
 
 def conditions(*types: str) -> Schema:
     each = record(
-        "One aspect of the state.",
+        "A condition.",
         {
-            "type": string(f"Aspect: {', '.join(types)}."),
+            "type": string(f"Type of the condition: {', '.join(types)}."),
             "status": string("True, False or Unknown."),
-            "reason": string("Cause of the last change, in one word."),
-            "message": string("Cause of the last change, for people."),
+            "reason": string("Machine-readable reason for the status."),
+            "message": string("Human-readable explanation of the status."),
             "lastTransitionTime": string("When the status last changed."),
         },
     )
@@ -116,13 +120,15 @@ def conditions(*types: str) -> Schema:
 def heartbeats(what: str, *types: str) -> Schema:
     """Build the schema of health conditions that carry a lastHeartbeatTime."""
     each = record(
-        "One aspect of the health.",
+        "A condition.",
         {
-            "type": required(choice("Aspect.", *types)),
+            "type": required(choice("Type of the condition.", *types)),
             "status": required(choice("Status of the condition.", "True", "False", "Unknown")),
-            "lastHeartbeatTime": required(string("When this was last confirmed.", format="date-time")),
-            "reason": string("Cause, in one word."),
-            "message": string("Cause, for people."),
+            "lastHeartbeatTime": required(
+                string("When the condition was last reported.", format="date-time")
+            ),
+            "reason": string("Machine-readable reason for the status."),
+            "message": string("Human-readable explanation of the status."),
         },
     )
     return items(f"Health of the {what}.", each)
@@ -133,8 +139,8 @@ def usage() -> Schema:
     return record(
         "Usage of the pool.",
         {
-            "total": integer("Allocatable addresses."),
-            "used": integer("Allocated addresses."),
+            "total": integer("Number of allocatable addresses."),
+            "used": integer("Number of allocated addresses."),
         },
     )
 
@@ -142,11 +148,11 @@ def usage() -> Schema:
 def ip_range(**more: Schema) -> Schema:
     """Build the schema of a pool's IP range: either a CIDR, or a first and a last address."""
     return record(
-        "Either cidr, or start and end.",
+        "A range of addresses.",
         {
-            "cidr": cidr("The range as address/prefix length."),
+            "cidr": cidr("The range as a CIDR, such as `192.0.2.0/24`."),
             "start": ip("First address of the range."),
-            "end": ip("Last address of the range."),
+            "end": ip("Last address of the range, inclusive."),
             **more,
         },
         **one_of(["cidr", *more], ["start", "end", *more]),
@@ -158,9 +164,9 @@ def policy_counts() -> Schema:
     return record(
         "How many policies and groups the process holds.",
         {
-            "networkPolicyNum": int32("Internal NetworkPolicies."),
-            "addressGroupNum": int32("AddressGroups."),
-            "appliedToGroupNum": int32("AppliedToGroups."),
+            "networkPolicyNum": int32("Number of computed policies of all kinds."),
+            "addressGroupNum": int32("Number of AddressGroups."),
+            "appliedToGroupNum": int32("Number of AppliedToGroups."),
         },
     )
 

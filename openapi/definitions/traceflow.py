@@ -7,18 +7,18 @@ from openapi.definitions.schema import Schema, boolean, integer, items, record, 
 from openapi.definitions.shapes import ip, transport_ports
 
 OBSERVED = {
-    "component": "What handled the packet: SpoofGuard, LB, Routing, NetworkPolicy, Forwarding, Egress.",
-    "componentInfo": "The part of it, such as a table of the pipeline.",
-    "action": "What it did: Delivered, Received, Forwarded, Dropped, Rejected, ForwardedOutOfNetwork, "
+    "component": "Component that handled the packet: SpoofGuard, LB, NetworkPolicy, Forwarding or Egress.",
+    "componentInfo": "Part of the component, such as an OpenFlow table.",
+    "action": "Action taken: Delivered, Received, Forwarded, Dropped, Rejected, ForwardedOutOfNetwork, "
     "MarkedForSNAT, ForwardedToEgressNode.",
     "pod": "Pod that the packet was load-balanced or delivered to.",
-    "dstMAC": "Destination MAC address.",
+    "dstMAC": "Unused.",
     "networkPolicy": "Policy that decided.",
     "networkPolicyRule": "Rule of the policy that decided.",
     "translatedSrcIP": "Source address after translation.",
     "translatedDstIP": "Destination address after translation.",
-    "tunnelDstIP": "Far end of the tunnel.",
-    "egressIP": "Source address that an Egress gives.",
+    "tunnelDstIP": "Remote address of the tunnel.",
+    "egressIP": "Egress IP that becomes the packet's source.",
     "egress": "Egress that applies.",
     "egressNode": "Node that has the address of the Egress.",
     "srcPodIP": "Address of the Pod that sent the packet.",
@@ -29,9 +29,9 @@ def _ip_header() -> Schema:
     return record(
         "IPv4 header.",
         {
-            "protocol": integer("Protocol number.", 0, 255),
-            "ttl": integer("Time to live.", 0, 255),
-            "flags": integer("Flags.", 0, 7),
+            "protocol": integer("IP protocol number. `transportHeader` takes precedence.", 0, 255),
+            "ttl": integer("Time to live. Default for an injected packet: 64.", 0, 255),
+            "flags": integer("IP flags; 2 is Don't Fragment.", 0, 7),
         },
     )
 
@@ -40,8 +40,8 @@ def _ipv6_header() -> Schema:
     return record(
         "IPv6 header.",
         {
-            "nextHeader": integer("Number of the next header.", 0, 65535),
-            "hopLimit": integer("Hop limit.", 0, 65535),
+            "nextHeader": integer("IP protocol number. `transportHeader` takes precedence.", 0, 65535),
+            "hopLimit": integer("Hop limit. Default for an injected packet: 64.", 0, 65535),
         },
     )
 
@@ -51,13 +51,15 @@ def _transport_header() -> Schema:
         "id": integer("Identifier of an echo request.", 0, 65535),
         "sequence": integer("Sequence number of an echo request.", 0, 65535),
     }
-    tcp = transport_ports("TCP") | {"flags": integer("TCP flags; 2 is SYN.", 0, 255)}
+    tcp = transport_ports("TCP") | {
+        "flags": integer("TCP flags. Default for an injected packet: 2 (SYN).", 0, 255)
+    }
     return record(
-        "Header of the transport protocol.",
+        "Transport header. If several are set, `tcp` takes precedence, then `udp`.",
         {
-            "icmp": record("ICMP.", icmp),
-            "udp": record("UDP.", transport_ports("UDP")),
-            "tcp": record("TCP.", tcp),
+            "icmp": record("ICMP or ICMPv6 echo request.", icmp),
+            "udp": record("UDP header.", transport_ports("UDP")),
+            "tcp": record("TCP header.", tcp),
         },
     )
 
@@ -70,41 +72,57 @@ def _headers() -> dict[str, Schema]:
     }
 
 
-def _end(what: str, *, service: bool) -> Schema:
+def _end(description: str, *, service: bool) -> Schema:
     names = {"pod": string("Name of the Pod."), "namespace": string("Namespace of the Pod.")}
     if service:
         names["namespace"] = string("Namespace of the Pod or Service.")
         names["service"] = string("Name of the Service.")
-    return record(f"{what} of the packet.", {**names, "ip": ip("Address.")})
+    return record(description, {**names, "ip": ip("IP address, instead of a name.")})
 
 
 def _spec() -> Schema:
     return record(
         "The desired state.",
         {
-            "source": _end("Sender", service=False),
-            "destination": _end("Receiver", service=True),
-            "packet": record("Headers of the packet.", _headers()),
-            "liveTraffic": boolean("Trace the first matching packet of real traffic, and send none."),
-            "droppedOnly": boolean("Trace live traffic only if it is dropped."),
-            "timeout": integer("Seconds until the trace fails; 20 if absent.", 1, 300),
+            "source": _end(
+                "Source of the packet. An injected packet needs `namespace` and `pod`, and the Pod cannot "
+                "use `hostNetwork`. `ip` is only for live traffic.",
+                service=False,
+            ),
+            "destination": _end(
+                "Destination of the packet: `ip`, or `namespace` with `pod` or `service`. Required for an "
+                "injected packet.",
+                service=True,
+            ),
+            "packet": record(
+                "Headers of the injected packet, or a filter for live traffic. Set `ipv6Header: {}` for "
+                "IPv6. By default, an injected packet is an ICMP echo request, or goes to a Service's first "
+                "port.",
+                _headers(),
+            ),
+            "liveTraffic": boolean(
+                "Traces the next matching connection instead of injecting a packet. The source or the "
+                "destination must be a Pod. Default: `false`."
+            ),
+            "droppedOnly": boolean("With `liveTraffic`, traces only a dropped packet. Default: `false`."),
+            "timeout": integer("Seconds until the trace fails. Default: 20.", 1, 300),
         },
     )
 
 
 def _status() -> Schema:
     observation = {name: string(text) for name, text in OBSERVED.items()}
-    observation["ttl"] = integer("Time to live on arrival.", 0, 255)
+    observation["ttl"] = integer("Unused.", 0, 255)
     additional = ("pod", "networkPolicy", "networkPolicyRule", "egress", "egressNode")
     observation["details"] = record(
         "Values for fields that upstream Antrea leaves empty in this step.",
         {name: string(OBSERVED[name]) for name in additional},
     )
     result = {
-        "node": string("Node that observed this."),
-        "role": string("Whether the Node is the sender's or the receiver's."),
-        "timestamp": integer("When, in seconds since 1970."),
-        "observations": items("What happened there, in order.", record("One step.", observation)),
+        "node": string("Name of the Node."),
+        "role": string("`Sender` or `Receiver`."),
+        "timestamp": integer("Time of the observations, in Unix seconds."),
+        "observations": items("The packet's steps on the Node, in order.", record("One step.", observation)),
     }
     captured = {
         "srcIP": string("Source address."),
@@ -115,12 +133,15 @@ def _status() -> Schema:
     return record(
         "The trace's progress and results.",
         {
-            "phase": string("Empty, Running, Succeeded or Failed."),
-            "reason": string("Why it failed."),
-            "startTime": string("When it began."),
-            "dataplaneTag": integer("Mark of the packet while it is traced."),
-            "results": items("What each Node observed.", record("One Node.", result)),
-            "capturedPacket": record("The packet of live traffic.", captured),
+            "phase": string(
+                "`Running`, `Succeeded` or `Failed`; empty before the start. `Succeeded` means that the "
+                "trace is complete, not that the packet arrived."
+            ),
+            "reason": string("The packet's outcome, or why the trace is waiting or has failed."),
+            "startTime": string("When the trace started."),
+            "dataplaneTag": integer("DSCP value that marks the traced packet."),
+            "results": items("What each Node observed.", record("The observations of one Node.", result)),
+            "capturedPacket": record("Headers of the traced packet, with `liveTraffic`.", captured),
         },
     )
 

@@ -50,7 +50,7 @@ spec:
                       description: Unused.
                       type: string
               leaders:
-                description: The leader.
+                description: The leader cluster. Its `clusterID` cannot be changed.
                 type: array
                 minItems: 1
                 maxItems: 1
@@ -90,20 +90,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Ready, GatewaysValid, PodRangesAnnounced.'
+                      description: 'Type of the condition: Ready, GatewaysValid, PodRangesAnnounced.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
@@ -123,20 +123,20 @@ spec:
                       description: Latest observations of the state.
                       type: array
                       items:
-                        description: One aspect of the state.
+                        description: A condition.
                         type: object
                         properties:
                           type:
-                            description: 'Aspect: Ready, IsLeader.'
+                            description: 'Type of the condition: Ready, IsLeader.'
                             type: string
                           status:
                             description: True, False or Unknown.
                             type: string
                           reason:
-                            description: Cause of the last change, in one word.
+                            description: Machine-readable reason for the status.
                             type: string
                           message:
-                            description: Cause of the last change, for people.
+                            description: Human-readable explanation of the status.
                             type: string
                           lastTransitionTime:
                             description: When the status last changed.
@@ -179,7 +179,7 @@ spec:
                 description: ID of this cluster.
                 type: string
               leaders:
-                description: The leader.
+                description: The leader cluster. Its `clusterID` cannot be changed.
                 type: array
                 minItems: 1
                 maxItems: 1
@@ -216,20 +216,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Ready, GatewaysValid, PodRangesAnnounced.'
+                      description: 'Type of the condition: Ready, GatewaysValid, PodRangesAnnounced.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
@@ -249,20 +249,20 @@ spec:
                       description: Latest observations of the state.
                       type: array
                       items:
-                        description: One aspect of the state.
+                        description: A condition.
                         type: object
                         properties:
                           type:
-                            description: 'Aspect: Ready, IsLeader.'
+                            description: 'Type of the condition: Ready, IsLeader.'
                             type: string
                           status:
                             description: True, False or Unknown.
                             type: string
                           reason:
-                            description: Cause of the last change, in one word.
+                            description: Machine-readable reason for the status.
                             type: string
                           message:
-                            description: Cause of the last change, for people.
+                            description: Human-readable explanation of the status.
                             type: string
                           lastTransitionTime:
                             description: When the status last changed.

@@ -104,7 +104,7 @@ spec:
                             type: object
                             properties:
                               timeoutSeconds:
-                                description: Duration of the affinity.
+                                description: Duration of the affinity, in seconds.
                                 type: integer
                                 format: int32
                       internalTrafficPolicy:
@@ -151,7 +151,7 @@ spec:
                         x-kubernetes-list-map-keys:
                         - type
                         items:
-                          description: One aspect.
+                          description: A condition.
                           type: object
                           required:
                           - type
@@ -161,7 +161,7 @@ spec:
                           - lastTransitionTime
                           properties:
                             type:
-                              description: 'Aspect: Ready.'
+                              description: 'Type of the condition: Ready.'
                               type: string
                               maxLength: 316
                             status:
@@ -172,13 +172,13 @@ spec:
                               - 'False'
                               - Unknown
                             reason:
-                              description: Cause, for programs.
+                              description: Machine-readable reason for the status.
                               type: string
                               minLength: 1
                               maxLength: 1024
                               pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                             message:
-                              description: Cause, for people.
+                              description: Human-readable explanation of the status.
                               type: string
                               maxLength: 32768
                             lastTransitionTime:
@@ -351,36 +351,41 @@ spec:
                         description: Public key, in base64.
                         type: string
               clusternetworkpolicy:
-                description: The desired state.
+                description: Spec of the ClusterNetworkPolicy that each member creates.
                 type: object
                 required:
                 - priority
                 properties:
                   tier:
-                    description: Tier that the policy belongs to; application if absent.
+                    description: 'Name of an existing Tier. The built-in ones, in order of evaluation, are `emergency`,
+                      `securityops`, `networkops`, `platform`, `application`, `baseline`. Only `baseline` comes
+                      after Kubernetes NetworkPolicies. Default: `application`.'
                     type: string
                   priority:
-                    description: 'Order inside the tier: lower goes first.'
+                    description: 'Order within the tier: lower values are evaluated first. Can be a fraction.'
                     type: number
                     format: float
                     minimum: 1.0
                     maximum: 10000.0
                   appliedTo:
-                    description: What the policy applies to. Not together with appliedTo in rules.
+                    description: Workloads that the policy applies to. Set `appliedTo` either here or in every rule,
+                      not both.
                     type: array
                     items:
-                      description: A selection. If fields are combined, all must match.
+                      description: 'All selectors of one entry must match. Each of these excludes all other fields:
+                        `group`, `serviceAccount`, `service`, `nodeSelector`. An empty entry is rejected; `podSelector:
+                        {}` selects all Pods.'
                       type: object
                       properties:
                         podSelector:
-                          description: Pods, in all Namespaces unless some are selected.
+                          description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                           type: object
                           properties:
                             matchExpressions:
-                              description: Conditions that must all hold.
+                              description: Requirements that an object must all meet, in addition to `matchLabels`.
                               type: array
                               items:
-                                description: One condition on a label.
+                                description: A requirement for one label.
                                 type: object
                                 properties:
                                   key:
@@ -395,29 +400,31 @@ spec:
                                     - Exists
                                     - DoesNotExist
                                   values:
-                                    description: Values for In and NotIn.
+                                    description: Label values. `In` and `NotIn` need at least one; the other operators
+                                      take none.
                                     type: array
                                     items:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                             matchLabels:
-                              description: Labels that must all be there.
+                              description: Labels that an object must have, with these values.
                               type: object
                               additionalProperties:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                         group:
-                          description: ClusterGroup, for its members.
+                          description: Name of a ClusterGroup. A group that does not exist selects nothing.
                           type: string
                         namespaceSelector:
-                          description: Namespaces, for all or some of their Pods.
+                          description: Selects all Pods of these Namespaces, unless another selector of the entry
+                            narrows them.
                           type: object
                           properties:
                             matchExpressions:
-                              description: Conditions that must all hold.
+                              description: Requirements that an object must all meet, in addition to `matchLabels`.
                               type: array
                               items:
-                                description: One condition on a label.
+                                description: A requirement for one label.
                                 type: object
                                 properties:
                                   key:
@@ -432,19 +439,20 @@ spec:
                                     - Exists
                                     - DoesNotExist
                                   values:
-                                    description: Values for In and NotIn.
+                                    description: Label values. `In` and `NotIn` need at least one; the other operators
+                                      take none.
                                     type: array
                                     items:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                             matchLabels:
-                              description: Labels that must all be there.
+                              description: Labels that an object must have, with these values.
                               type: object
                               additionalProperties:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                         serviceAccount:
-                          description: ServiceAccount, for the Pods that run under it.
+                          description: Selects the Pods that run as this ServiceAccount.
                           type: object
                           required:
                           - name
@@ -457,7 +465,9 @@ spec:
                               description: Namespace of the ServiceAccount.
                               type: string
                         service:
-                          description: Service whose NodePort traffic is selected.
+                          description: Selects a Service, to filter traffic to its NodePorts and load balancer addresses.
+                            Requires `proxyAll`. All entries of the list must then be Services, and can have only
+                            ingress rules whose peers are `ipBlock`s.
                           type: object
                           required:
                           - name
@@ -470,14 +480,15 @@ spec:
                               description: Namespace of the Service.
                               type: string
                         nodeSelector:
-                          description: Nodes themselves.
+                          description: Selects Nodes, to filter their own traffic. Requires the feature gate NodeNetworkPolicy.
+                            The rules cannot use `Pass`, `fqdn`, `toServices`, named ports, `igmp` or `l7Protocols`.
                           type: object
                           properties:
                             matchExpressions:
-                              description: Conditions that must all hold.
+                              description: Requirements that an object must all meet, in addition to `matchLabels`.
                               type: array
                               items:
-                                description: One condition on a label.
+                                description: A requirement for one label.
                                 type: object
                                 properties:
                                   key:
@@ -492,28 +503,33 @@ spec:
                                     - Exists
                                     - DoesNotExist
                                   values:
-                                    description: Values for In and NotIn.
+                                    description: Label values. `In` and `NotIn` need at least one; the other operators
+                                      take none.
                                     type: array
                                     items:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                             matchLabels:
-                              description: Labels that must all be there.
+                              description: Labels that an object must have, with these values.
                               type: object
                               additionalProperties:
                                 type: string
                                 pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                   ingress:
-                    description: Rules for traffic coming to what is selected; the first that matches decides.
+                    description: Rules for connections to the selected workloads. The first matching rule decides.
+                      If none matches, the next policy is evaluated. Replies are always allowed.
                     type: array
                     items:
-                      description: One rule.
+                      description: A rule matches a connection if a peer matches, and also an entry of `ports` or
+                        `protocols`. Without either list, it matches all ports and protocols.
                       type: object
                       required:
                       - action
                       properties:
                         action:
-                          description: What happens to the traffic.
+                          description: What happens to the traffic. `Drop` discards it silently, and `Reject` also
+                            notifies the client. `Pass` skips the remaining Antrea rules, so that Kubernetes NetworkPolicies
+                            and then the `baseline` tier decide. `Pass` is not allowed in that tier.
                           type: string
                           enum:
                           - Allow
@@ -524,40 +540,44 @@ spec:
                           description: Name of the rule, unique in the policy. Generated if absent.
                           type: string
                         enableLogging:
-                          description: Whether packets that match are logged.
+                          description: 'Logs matching traffic to the Node''s `np.log`, or to the kernel log in a
+                            policy for Nodes. Default: `false`.'
                           type: boolean
                         logLabel:
-                          description: Text that marks this rule's log lines.
+                          description: 'Text to add to the rule''s log lines: up to 63 letters, digits, `-`, `_`
+                            or `.`. The kernel log keeps only 12.'
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9])?$
                         ports:
-                          description: Ports; all if absent.
+                          description: TCP, UDP or SCTP ports to match.
                           type: array
                           items:
                             description: A port or a range of ports.
                             type: object
                             properties:
                               protocol:
-                                description: Transport protocol; TCP if absent.
+                                description: 'Transport protocol. Default: `TCP`.'
                                 type: string
                                 enum:
                                 - TCP
                                 - UDP
                                 - SCTP
                               port:
-                                description: Destination port, by number or by the name that a container gives it.
+                                description: 'Destination port: a number from 1 to 65535, or the name of a port
+                                  of the destination Pod. Default: all ports.'
                                 x-kubernetes-int-or-string: true
                               endPort:
-                                description: Last destination port of a range that begins with port.
+                                description: Last destination port of a range, from `port` to 65535. Requires a
+                                  numeric `port`.
                                 type: integer
                               sourcePort:
-                                description: Source port.
+                                description: 'Source port, from 1 to 65535. Default: all ports.'
                                 type: integer
                               sourceEndPort:
-                                description: Last source port of a range that begins with sourcePort.
+                                description: Last source port of a range, from `sourcePort` to 65535. Requires `sourcePort`.
                                 type: integer
                         protocols:
-                          description: Protocols that have no ports.
+                          description: ICMP or IGMP messages to match.
                           type: array
                           items:
                             description: One protocol.
@@ -569,36 +589,42 @@ spec:
                               - igmp
                             properties:
                               icmp:
-                                description: ICMP messages.
+                                description: Matches ICMP and ICMPv6 messages.
                                 type: object
                                 properties:
                                   icmpType:
-                                    description: ICMP type; all if absent.
+                                    description: 'Message type. An echo request is 8 in IPv4 and 128 in IPv6. Default:
+                                      all types.'
                                     type: integer
                                     minimum: 0
                                     maximum: 255
                                   icmpCode:
-                                    description: ICMP code; all if absent.
+                                    description: 'Message code. Default: all codes.'
                                     type: integer
                                     minimum: 0
                                     maximum: 255
                               igmp:
-                                description: IGMP messages.
+                                description: Matches IGMP messages. The action must be `Allow` or `Drop`. Neither
+                                  this rule nor a later one can have `from`, `to`, `toServices` or `ports`; egress
+                                  rules count as later than ingress rules. No rule of the policy can have `icmp`.
                                 type: object
                                 properties:
                                   igmpType:
-                                    description: IGMP message type.
+                                    description: 'Message type: 17 is a query. Default: all types.'
                                     type: integer
                                     enum:
                                     - 17
                                   groupAddress:
-                                    description: Multicast group that the message is about.
+                                    description: 'IPv4 multicast address of the group; queries use 224.0.0.1. Default:
+                                      all groups.'
                                     type: string
                                     oneOf:
                                     - format: ipv4
                                     - format: ipv6
                         l7Protocols:
-                          description: Application protocols that are let through.
+                          description: Restricts the connections that the rule matches. Those that match no entry
+                            are reset, and later rules are not evaluated. Requires the action `Allow` and the feature
+                            gate L7NetworkPolicy.
                           type: array
                           items:
                             description: One protocol.
@@ -610,11 +636,13 @@ spec:
                               - tls
                             properties:
                               http:
-                                description: HTTP requests.
+                                description: Allows HTTP requests that match all of the fields that are set; `{}`
+                                  allows all. The rule's `ports` must be TCP, and it cannot have `protocols`.
                                 type: object
                                 properties:
                                   host:
-                                    description: Host of the request, exact or with wildcards.
+                                    description: The Host header, or the host of a proxy request or CONNECT, without
+                                      the port. Case is ignored. A `*` at the start or end is a wildcard.
                                     type: string
                                   method:
                                     description: Method of the request.
@@ -630,31 +658,37 @@ spec:
                                     - CONNECT
                                     - PATCH
                                   path:
-                                    description: Path of the request, exact or with wildcards.
+                                    description: 'The path with its query: `/api` does not match `/api?page=2`,
+                                      but `/api*` does. A `*` at the start or end is a wildcard; one at the start
+                                      does not reach into the query. A request with a `..` segment matches no path.'
                                     type: string
                               tls:
-                                description: TLS connections.
+                                description: Allows TLS connections; `{}` allows all.
                                 type: object
                                 properties:
                                   sni:
-                                    description: Server name that the client indicates.
+                                    description: Server name in the ClientHello; a client that sends none does not
+                                      match. Case is ignored. A `*` at the start or end is a wildcard.
                                     type: string
                         from:
-                          description: Where the traffic comes from; anywhere if absent.
+                          description: Sources, any of which can match. If absent or empty, all sources match.
                           type: array
                           items:
-                            description: A selection. If fields are combined, all must match.
+                            description: 'All selectors of one entry must match. Each of these excludes all other
+                              fields: `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` with other
+                              fields either: only one of them takes effect. An empty entry is rejected; `podSelector:
+                              {}` selects all Pods.'
                             type: object
                             properties:
                               podSelector:
-                                description: Pods, in all Namespaces unless some are selected.
+                                description: Selects Pods in all Namespaces, unless the entry selects Namespaces.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -669,26 +703,28 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               namespaceSelector:
-                                description: Namespaces, for all or some of their Pods.
+                                description: Selects all Pods of these Namespaces, unless another selector of the
+                                  entry narrows them.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -703,26 +739,27 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               nodeSelector:
-                                description: Nodes, by their own addresses.
+                                description: Selects Nodes. Matches their own addresses, not those of their Pods.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -737,52 +774,56 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               ipBlock:
-                                description: A range of addresses.
+                                description: Matches a range of IP addresses.
                                 type: object
                                 properties:
                                   cidr:
-                                    description: The addresses, as address/prefix length.
+                                    description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                                     type: string
                                     format: cidr
                                   except:
-                                    description: Ranges inside cidr that are left out.
+                                    description: Smaller ranges inside `cidr` to exclude.
                                     type: array
                                     items:
                                       type: string
                                       format: cidr
                               group:
-                                description: ClusterGroup, for its members.
+                                description: Name of a ClusterGroup. A group that does not exist selects nothing.
                                 type: string
                               namespaces:
-                                description: Namespaces in relation to that of the workload.
+                                description: Selects Namespaces relative to each Pod that the rule applies to. `podSelector`
+                                  can narrow their Pods. Cannot be combined with `namespaceSelector`.
                                 type: object
                                 minProperties: 1
                                 maxProperties: 1
                                 properties:
                                   match:
-                                    description: 'Self: the Namespace of the workload that the policy applies to.'
+                                    description: '`Self` selects the Pod''s own Namespace.'
                                     type: string
                                     enum:
                                     - Self
                                   sameLabels:
-                                    description: Labels that have one value in both Namespaces.
+                                    description: One or more label keys. Selects the Namespaces that have the same
+                                      values for them as the Pod's own. If the Pod's Namespace lacks one of the
+                                      labels, the entry matches nothing.
                                     type: array
                                     items:
                                       type: string
                               serviceAccount:
-                                description: ServiceAccount, for the Pods that run under it.
+                                description: Selects the Pods that run as this ServiceAccount.
                                 type: object
                                 required:
                                 - name
@@ -795,27 +836,31 @@ spec:
                                     description: Namespace of the ServiceAccount.
                                     type: string
                               scope:
-                                description: 'How far selectors reach: this cluster or its ClusterSet.'
+                                description: 'With `ClusterSet`, the entry selects Pods in all member clusters.
+                                  That requires `enableStretchedNetworkPolicy`. Default: `Cluster`.'
                                 type: string
                                 enum:
                                 - Cluster
                                 - ClusterSet
                         appliedTo:
-                          description: What this rule applies to, where the policy itself does not say.
+                          description: Workloads that this rule applies to. Required without `spec.appliedTo`, and
+                            forbidden with it.
                           type: array
                           items:
-                            description: A selection. If fields are combined, all must match.
+                            description: 'All selectors of one entry must match. Each of these excludes all other
+                              fields: `group`, `serviceAccount`, `service`. An empty entry is rejected; `podSelector:
+                              {}` selects all Pods.'
                             type: object
                             properties:
                               podSelector:
-                                description: Pods, in all Namespaces unless some are selected.
+                                description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -830,29 +875,31 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               group:
-                                description: ClusterGroup, for its members.
+                                description: Name of a ClusterGroup. A group that does not exist selects nothing.
                                 type: string
                               namespaceSelector:
-                                description: Namespaces, for all or some of their Pods.
+                                description: Selects all Pods of these Namespaces, unless another selector of the
+                                  entry narrows them.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -867,19 +914,20 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               serviceAccount:
-                                description: ServiceAccount, for the Pods that run under it.
+                                description: Selects the Pods that run as this ServiceAccount.
                                 type: object
                                 required:
                                 - name
@@ -892,7 +940,9 @@ spec:
                                     description: Namespace of the ServiceAccount.
                                     type: string
                               service:
-                                description: Service whose NodePort traffic is selected.
+                                description: Selects a Service, to filter traffic to its NodePorts and load balancer
+                                  addresses. Requires `proxyAll`. All entries of the list must then be Services,
+                                  and can have only ingress rules whose peers are `ipBlock`s.
                                 type: object
                                 required:
                                 - name
@@ -905,16 +955,20 @@ spec:
                                     description: Namespace of the Service.
                                     type: string
                   egress:
-                    description: Rules for traffic leaving what is selected; the first that matches decides.
+                    description: Rules for connections from the selected workloads. The first matching rule decides.
+                      If none matches, the next policy is evaluated. Replies are always allowed.
                     type: array
                     items:
-                      description: One rule.
+                      description: A rule matches a connection if a peer matches, and also an entry of `ports` or
+                        `protocols`. Without either list, it matches all ports and protocols.
                       type: object
                       required:
                       - action
                       properties:
                         action:
-                          description: What happens to the traffic.
+                          description: What happens to the traffic. `Drop` discards it silently, and `Reject` also
+                            notifies the client. `Pass` skips the remaining Antrea rules, so that Kubernetes NetworkPolicies
+                            and then the `baseline` tier decide. `Pass` is not allowed in that tier.
                           type: string
                           enum:
                           - Allow
@@ -925,40 +979,44 @@ spec:
                           description: Name of the rule, unique in the policy. Generated if absent.
                           type: string
                         enableLogging:
-                          description: Whether packets that match are logged.
+                          description: 'Logs matching traffic to the Node''s `np.log`, or to the kernel log in a
+                            policy for Nodes. Default: `false`.'
                           type: boolean
                         logLabel:
-                          description: Text that marks this rule's log lines.
+                          description: 'Text to add to the rule''s log lines: up to 63 letters, digits, `-`, `_`
+                            or `.`. The kernel log keeps only 12.'
                           type: string
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9])?$
                         ports:
-                          description: Ports; all if absent.
+                          description: TCP, UDP or SCTP ports to match.
                           type: array
                           items:
                             description: A port or a range of ports.
                             type: object
                             properties:
                               protocol:
-                                description: Transport protocol; TCP if absent.
+                                description: 'Transport protocol. Default: `TCP`.'
                                 type: string
                                 enum:
                                 - TCP
                                 - UDP
                                 - SCTP
                               port:
-                                description: Destination port, by number or by the name that a container gives it.
+                                description: 'Destination port: a number from 1 to 65535, or the name of a port
+                                  of the destination Pod. Default: all ports.'
                                 x-kubernetes-int-or-string: true
                               endPort:
-                                description: Last destination port of a range that begins with port.
+                                description: Last destination port of a range, from `port` to 65535. Requires a
+                                  numeric `port`.
                                 type: integer
                               sourcePort:
-                                description: Source port.
+                                description: 'Source port, from 1 to 65535. Default: all ports.'
                                 type: integer
                               sourceEndPort:
-                                description: Last source port of a range that begins with sourcePort.
+                                description: Last source port of a range, from `sourcePort` to 65535. Requires `sourcePort`.
                                 type: integer
                         protocols:
-                          description: Protocols that have no ports.
+                          description: ICMP or IGMP messages to match.
                           type: array
                           items:
                             description: One protocol.
@@ -970,38 +1028,45 @@ spec:
                               - igmp
                             properties:
                               icmp:
-                                description: ICMP messages.
+                                description: Matches ICMP and ICMPv6 messages.
                                 type: object
                                 properties:
                                   icmpType:
-                                    description: ICMP type; all if absent.
+                                    description: 'Message type. An echo request is 8 in IPv4 and 128 in IPv6. Default:
+                                      all types.'
                                     type: integer
                                     minimum: 0
                                     maximum: 255
                                   icmpCode:
-                                    description: ICMP code; all if absent.
+                                    description: 'Message code. Default: all codes.'
                                     type: integer
                                     minimum: 0
                                     maximum: 255
                               igmp:
-                                description: IGMP messages.
+                                description: Matches IGMP messages. The action must be `Allow` or `Drop`. Neither
+                                  this rule nor a later one can have `from`, `to`, `toServices` or `ports`; egress
+                                  rules count as later than ingress rules. No rule of the policy can have `icmp`.
                                 type: object
                                 properties:
                                   igmpType:
-                                    description: IGMP message type.
+                                    description: 'Message type: 18, 22 and 34 are the reports of IGMPv1, v2 and
+                                      v3. Default: all types.'
                                     type: integer
                                     enum:
                                     - 18
                                     - 22
                                     - 34
                                   groupAddress:
-                                    description: Multicast group that the message is about.
+                                    description: 'IPv4 multicast address of the group; queries use 224.0.0.1. Default:
+                                      all groups.'
                                     type: string
                                     oneOf:
                                     - format: ipv4
                                     - format: ipv6
                         l7Protocols:
-                          description: Application protocols that are let through.
+                          description: Restricts the connections that the rule matches. Those that match no entry
+                            are reset, and later rules are not evaluated. Requires the action `Allow` and the feature
+                            gate L7NetworkPolicy.
                           type: array
                           items:
                             description: One protocol.
@@ -1013,11 +1078,13 @@ spec:
                               - tls
                             properties:
                               http:
-                                description: HTTP requests.
+                                description: Allows HTTP requests that match all of the fields that are set; `{}`
+                                  allows all. The rule's `ports` must be TCP, and it cannot have `protocols`.
                                 type: object
                                 properties:
                                   host:
-                                    description: Host of the request, exact or with wildcards.
+                                    description: The Host header, or the host of a proxy request or CONNECT, without
+                                      the port. Case is ignored. A `*` at the start or end is a wildcard.
                                     type: string
                                   method:
                                     description: Method of the request.
@@ -1033,31 +1100,39 @@ spec:
                                     - CONNECT
                                     - PATCH
                                   path:
-                                    description: Path of the request, exact or with wildcards.
+                                    description: 'The path with its query: `/api` does not match `/api?page=2`,
+                                      but `/api*` does. A `*` at the start or end is a wildcard; one at the start
+                                      does not reach into the query. A request with a `..` segment matches no path.'
                                     type: string
                               tls:
-                                description: TLS connections.
+                                description: Allows TLS connections; `{}` allows all.
                                 type: object
                                 properties:
                                   sni:
-                                    description: Server name that the client indicates.
+                                    description: Server name in the ClientHello; a client that sends none does not
+                                      match. Case is ignored. A `*` at the start or end is a wildcard.
                                     type: string
                         to:
-                          description: Where the traffic goes; anywhere if absent.
+                          description: Destinations, any of which can match. If absent or empty, all destinations
+                            match. Traffic to a Service is matched by its endpoint's address and port. A rule with
+                            a multicast `ipBlock` must be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.
                           type: array
                           items:
-                            description: A selection. If fields are combined, all must match.
+                            description: 'All selectors of one entry must match. Each of these excludes all other
+                              fields: `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn`
+                              with other fields either: only one of them takes effect. An empty entry is rejected;
+                              `podSelector: {}` selects all Pods.'
                             type: object
                             properties:
                               podSelector:
-                                description: Pods, in all Namespaces unless some are selected.
+                                description: Selects Pods in all Namespaces, unless the entry selects Namespaces.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -1072,26 +1147,28 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               namespaceSelector:
-                                description: Namespaces, for all or some of their Pods.
+                                description: Selects all Pods of these Namespaces, unless another selector of the
+                                  entry narrows them.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -1106,26 +1183,27 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               nodeSelector:
-                                description: Nodes, by their own addresses.
+                                description: Selects Nodes. Matches their own addresses, not those of their Pods.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -1140,52 +1218,56 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               ipBlock:
-                                description: A range of addresses.
+                                description: Matches a range of IP addresses.
                                 type: object
                                 properties:
                                   cidr:
-                                    description: The addresses, as address/prefix length.
+                                    description: IPv4 or IPv6 range, such as `192.0.2.0/24`. Must be set.
                                     type: string
                                     format: cidr
                                   except:
-                                    description: Ranges inside cidr that are left out.
+                                    description: Smaller ranges inside `cidr` to exclude.
                                     type: array
                                     items:
                                       type: string
                                       format: cidr
                               group:
-                                description: ClusterGroup, for its members.
+                                description: Name of a ClusterGroup. A group that does not exist selects nothing.
                                 type: string
                               namespaces:
-                                description: Namespaces in relation to that of the workload.
+                                description: Selects Namespaces relative to each Pod that the rule applies to. `podSelector`
+                                  can narrow their Pods. Cannot be combined with `namespaceSelector`.
                                 type: object
                                 minProperties: 1
                                 maxProperties: 1
                                 properties:
                                   match:
-                                    description: 'Self: the Namespace of the workload that the policy applies to.'
+                                    description: '`Self` selects the Pod''s own Namespace.'
                                     type: string
                                     enum:
                                     - Self
                                   sameLabels:
-                                    description: Labels that have one value in both Namespaces.
+                                    description: One or more label keys. Selects the Namespaces that have the same
+                                      values for them as the Pod's own. If the Pod's Namespace lacks one of the
+                                      labels, the entry matches nothing.
                                     type: array
                                     items:
                                       type: string
                               serviceAccount:
-                                description: ServiceAccount, for the Pods that run under it.
+                                description: Selects the Pods that run as this ServiceAccount.
                                 type: object
                                 required:
                                 - name
@@ -1198,10 +1280,13 @@ spec:
                                     description: Namespace of the ServiceAccount.
                                     type: string
                               fqdn:
-                                description: Domain name, exact or with wildcards (*).
+                                description: 'Domain name of letters, digits, `-`, `.` and `*`; case is ignored.
+                                  `*` matches any characters, including dots: `*.example.com` matches `a.b.example.com`,
+                                  but not `example.com`. The Pod''s DNS queries must be allowed separately.'
                                 type: string
                         toServices:
-                          description: Services that the traffic goes to. Not with to or ports.
+                          description: Destination Services. Direct connections to their Pods do not match. Requires
+                            AntreaProxy. Cannot be combined with `to`, `ports`, `protocols` or `l7Protocols`.
                           type: array
                           items:
                             description: A Service.
@@ -1217,27 +1302,31 @@ spec:
                                 description: Namespace of the Service.
                                 type: string
                               scope:
-                                description: Whether the Service is of this cluster or of its ClusterSet.
+                                description: '`ClusterSet` selects the imported multi-cluster Service instead of
+                                  the local one. Default: `Cluster`.'
                                 type: string
                                 enum:
                                 - Cluster
                                 - ClusterSet
                         appliedTo:
-                          description: What this rule applies to, where the policy itself does not say.
+                          description: Workloads that this rule applies to. Required without `spec.appliedTo`, and
+                            forbidden with it.
                           type: array
                           items:
-                            description: A selection. If fields are combined, all must match.
+                            description: 'All selectors of one entry must match. Each of these excludes all other
+                              fields: `group`, `serviceAccount`. An empty entry is rejected; `podSelector: {}` selects
+                              all Pods.'
                             type: object
                             properties:
                               podSelector:
-                                description: Pods, in all Namespaces unless some are selected.
+                                description: Selects Pods in all Namespaces, or in those of `namespaceSelector`.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -1252,29 +1341,31 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               group:
-                                description: ClusterGroup, for its members.
+                                description: Name of a ClusterGroup. A group that does not exist selects nothing.
                                 type: string
                               namespaceSelector:
-                                description: Namespaces, for all or some of their Pods.
+                                description: Selects all Pods of these Namespaces, unless another selector of the
+                                  entry narrows them.
                                 type: object
                                 properties:
                                   matchExpressions:
-                                    description: Conditions that must all hold.
+                                    description: Requirements that an object must all meet, in addition to `matchLabels`.
                                     type: array
                                     items:
-                                      description: One condition on a label.
+                                      description: A requirement for one label.
                                       type: object
                                       properties:
                                         key:
@@ -1289,19 +1380,20 @@ spec:
                                           - Exists
                                           - DoesNotExist
                                         values:
-                                          description: Values for In and NotIn.
+                                          description: Label values. `In` and `NotIn` need at least one; the other
+                                            operators take none.
                                           type: array
                                           items:
                                             type: string
                                             pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                                   matchLabels:
-                                    description: Labels that must all be there.
+                                    description: Labels that an object must have, with these values.
                                     type: object
                                     additionalProperties:
                                       type: string
                                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                               serviceAccount:
-                                description: ServiceAccount, for the Pods that run under it.
+                                description: Selects the Pods that run as this ServiceAccount.
                                 type: object
                                 required:
                                 - name
@@ -1345,20 +1437,20 @@ spec:
                       description: Latest observations of the state.
                       type: array
                       items:
-                        description: One aspect of the state.
+                        description: A condition.
                         type: object
                         properties:
                           type:
-                            description: 'Aspect: Succeeded.'
+                            description: 'Type of the condition: Succeeded.'
                             type: string
                           status:
                             description: True, False or Unknown.
                             type: string
                           reason:
-                            description: Cause of the last change, in one word.
+                            description: Machine-readable reason for the status.
                             type: string
                           message:
-                            description: Cause of the last change, for people.
+                            description: Human-readable explanation of the status.
                             type: string
                           lastTransitionTime:
                             description: When the status last changed.

@@ -50,7 +50,7 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 items:
-                  description: One aspect.
+                  description: A condition.
                   type: object
                   required:
                   - type
@@ -60,7 +60,7 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'Aspect: Valid, Ready, Conflict.'
+                      description: 'Type of the condition: Valid, Ready, Conflict.'
                       type: string
                       maxLength: 316
                     status:
@@ -71,13 +71,13 @@ spec:
                       - 'False'
                       - Unknown
                     reason:
-                      description: Cause, for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     message:
-                      description: Cause, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                       maxLength: 32768
                     lastTransitionTime:
@@ -128,7 +128,7 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 items:
-                  description: One aspect.
+                  description: A condition.
                   type: object
                   required:
                   - type
@@ -138,7 +138,7 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'Aspect: Valid, Ready, Conflict.'
+                      description: 'Type of the condition: Valid, Ready, Conflict.'
                       type: string
                       maxLength: 316
                     status:
@@ -149,13 +149,13 @@ spec:
                       - 'False'
                       - Unknown
                     reason:
-                      description: Cause, for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     message:
-                      description: Cause, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                       maxLength: 32768
                     lastTransitionTime:

@@ -78,7 +78,7 @@ spec:
                     type: object
                     properties:
                       timeoutSeconds:
-                        description: Duration of the affinity.
+                        description: Duration of the affinity, in seconds.
                         type: integer
                         format: int32
               internalTrafficPolicy:
@@ -125,7 +125,7 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 items:
-                  description: One aspect.
+                  description: A condition.
                   type: object
                   required:
                   - type
@@ -135,7 +135,7 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'Aspect: Ready.'
+                      description: 'Type of the condition: Ready.'
                       type: string
                       maxLength: 316
                     status:
@@ -146,13 +146,13 @@ spec:
                       - 'False'
                       - Unknown
                     reason:
-                      description: Cause, for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     message:
-                      description: Cause, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                       maxLength: 32768
                     lastTransitionTime:
@@ -237,7 +237,7 @@ spec:
                     type: object
                     properties:
                       timeoutSeconds:
-                        description: Duration of the affinity.
+                        description: Duration of the affinity, in seconds.
                         type: integer
                         format: int32
               internalTrafficPolicy:
@@ -284,7 +284,7 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 items:
-                  description: One aspect.
+                  description: A condition.
                   type: object
                   required:
                   - type
@@ -294,7 +294,7 @@ spec:
                   - lastTransitionTime
                   properties:
                     type:
-                      description: 'Aspect: Ready.'
+                      description: 'Type of the condition: Ready.'
                       type: string
                       maxLength: 316
                     status:
@@ -305,13 +305,13 @@ spec:
                       - 'False'
                       - Unknown
                     reason:
-                      description: Cause, for programs.
+                      description: Machine-readable reason for the status.
                       type: string
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                     message:
-                      description: Cause, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                       maxLength: 32768
                     lastTransitionTime:

@@ -61,20 +61,20 @@ spec:
                 description: Latest observations of the state.
                 type: array
                 items:
-                  description: One aspect of the state.
+                  description: A condition.
                   type: object
                   properties:
                     type:
-                      description: 'Aspect: Accepted, Reachable.'
+                      description: 'Type of the condition: Accepted, Reachable.'
                       type: string
                     status:
                       description: True, False or Unknown.
                       type: string
                     reason:
-                      description: Cause of the last change, in one word.
+                      description: Machine-readable reason for the status.
                       type: string
                     message:
-                      description: Cause of the last change, for people.
+                      description: Human-readable explanation of the status.
                       type: string
                     lastTransitionTime:
                       description: When the status last changed.
