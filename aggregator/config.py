@@ -33,51 +33,85 @@ Action = Literal["None", "Allow", "Drop", "Reject"]
 
 class RecordContents(Section):
     pod_labels: bool = False
+    """Add the labels of both Pods to each record. The manifests, the Helm chart and labs set it to `true`."""
 
 
 class APIServer(Section):
     api_port: Defaulted[Port] = 10348
+    """The TCP port of the API."""
     tls_cipher_suites: str = ""
+    """The API's TLS 1.2 cipher suites, separated by commas, such as
+    `TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256`. If empty, the TLS library's defaults. TLS 1.3 suites are not
+    configurable."""
     tls_min_version: str = ""
+    """The minimum TLS version: `VersionTLS12` or `VersionTLS13`. An empty value or an older version means TLS
+    1.2."""
 
 
 class CollectorTLS(Section):
     enable: bool = False
+    """Connect to the collector with TLS. Not allowed with `udp`."""
     ca_secret_name: str = ""
+    """The Secret whose `ca.crt` verifies the collector. If empty, the system's CAs are trusted."""
     server_name: str = ""
+    """The name that the collector's certificate must have. If empty, the host in `flowCollector.address`."""
     client_secret_name: str = ""
+    """The Secret with a client certificate, as `tls.crt` and `tls.key`. If empty, none is presented."""
     min_version: str = ""
+    """The minimum TLS version: `VersionTLS12` or `VersionTLS13`. An empty value or an older version means TLS
+    1.2."""
 
 
 class FlowCollector(Section):
     enable: bool = False
+    """Send records to the collector."""
     address: str = ""
+    """The collector, as `HOST[:PORT][:PROTOCOL]`. The protocol is `tcp` (the default), `udp` or `tls`. The
+    port defaults to 4739."""
     observation_domain_id: Annotated[int, Meta(ge=0, lt=2**32)] | None = field(
         name="observationDomainID", default=None
     )
+    """The 32-bit observation domain ID in IPFIX messages. If unset, it is derived from the cluster's UUID."""
     record_format: Defaulted[str] = "IPFIX"
+    """The format of the records: `IPFIX` or `JSON`."""
     template_refresh_timeout: Defaulted[str] = "600s"
+    """How often IPFIX templates are sent again over UDP."""
     max_ipfix_msg_size: int = field(name="maxIPFIXMsgSize", default=0)
+    """The maximum size of an IPFIX message, from 512 to 65535 bytes. With 0, UDP datagrams are filled to
+    1,024 bytes."""
     tls: CollectorTLS = field(default_factory=CollectorTLS)
+    """TLS for the connection to the collector."""
     include_k8s_names: bool = field(name="includeK8sNames", default=True)
+    """Include the names of Kubernetes objects, such as Pods and Nodes, in the records."""
     include_k8s_uids: bool = field(name="includeK8sUIDs", default=False)
+    """Include the UIDs of Kubernetes objects in the records."""
 
 
 class ClickHouseTLS(Section):
     insecure_skip_verify: bool = False
+    """Accept the server's certificate without verifying it."""
     ca_cert: bool = False
+    """Trust `ca.crt` of the Secret `clickhouse-ca` instead of the public CAs."""
 
 
 class ClickHouse(Section):
     enable: bool = False
+    """Write records to ClickHouse. Requires `mode: Aggregate`."""
     database: Defaulted[str] = "default"
+    """The database that contains the table `flows`."""
     database_url: Defaulted[str] = field(
         name="databaseURL", default="tcp://clickhouse-clickhouse.flow-visibility.svc:9000"
     )
+    """The server, as `SCHEME://HOST[:PORT]` without credentials. The scheme is `tcp` (port 9000), `tls`
+    (9440), `http` (8123) or `https` (8443)."""
     debug: bool = False
+    """Log each insert."""
     compress: bool = True
+    """Compress the data that is sent to the server."""
     commit_interval: Defaulted[str] = "8s"
+    """How often waiting records are inserted, at least `1s`."""
     tls: ClickHouseTLS = field(default_factory=ClickHouseTLS)
+    """Certificate verification for the `tls` and `https` schemes."""
 
     def server(self) -> tuple[str, str, int]:
         """Parse the server URL. Raises ConfigurationError without the URL, which may hold a password."""
@@ -98,80 +132,142 @@ class ClickHouse(Section):
 
 class S3Uploader(Section):
     enable: bool = False
+    """Upload records to S3. Requires `bucketName` and `mode: Aggregate`."""
     bucket_name: str = ""
+    """The name of the bucket that receives the files."""
     bucket_prefix: str = ""
+    """The folder for the files within the bucket."""
     region: Defaulted[str] = "us-west-2"
+    """The AWS region of the bucket."""
     record_format: Defaulted[str] = "CSV"
+    """The format of the files: `CSV` or `Parquet`."""
     compress: bool = True
+    """Compress the files, with gzip for CSV and zstd for Parquet."""
     max_records_per_file: Defaulted[Count] = 1_000_000
+    """The maximum number of records in a file. A file also ends at 64 MB of waiting records, which is about
+    50,000."""
     upload_interval: Defaulted[str] = "60s"
+    """How often waiting records are uploaded, at least `1s`."""
 
 
 class LogFilter(Section):
     ingress_network_policy_rule_actions: list[Action] = []
+    """Match flows with one of these ingress actions: `None`, `Allow`, `Drop` or `Reject`. If empty, any
+    action."""
     egress_network_policy_rule_actions: list[Action] = []
+    """Match flows with one of these egress actions: `None`, `Allow`, `Drop` or `Reject`. If empty, any
+    action."""
 
 
 class FlowLogger(Section):
     enable: bool = False
+    """Write records to a log file. Requires `mode: Aggregate`."""
     path: Defaulted[str] = "/tmp/antrea-flows.log"
-    max_size: Defaulted[Count] = 100  # MB
+    """The path of the log file in the aggregator's container."""
+    max_size: Defaulted[Count] = 100
+    """The size, in MiB, at which the log is rotated."""
     max_backups: Defaulted[Count] = 3
-    max_age: Count = 0  # days
+    """The number of rotated files to keep."""
+    max_age: Count = 0
+    """The number of days to keep rotated files. 0 means no limit."""
     compress: bool = True
+    """Compress rotated files with gzip."""
     record_format: Defaulted[str] = "CSV"
+    """The format of the lines. Only `CSV` is supported."""
     filters: list[LogFilter] = []
+    """Log only flows that meet all conditions of at least one filter. If empty, all flows are logged."""
     pretty_print: bool = True
+    """Write names instead of numbers, such as `TCP` and `Drop` instead of 6 and 2."""
 
 
 class FlowStreamService(Section):
     enable: bool = False
-    require_authentication: bool = False  # true in the shipped file; older files keep their open port
+    """Serve the stream on `listen.streamPort`."""
+    require_authentication: bool = False
+    """Require readers to send a Kubernetes token. With `false`, **any client can read all flows**. New
+    installations and labs set it to `true`; the default keeps the readers of older installations working."""
 
 
 class FlowStore(Section):
     enable: bool = True
-    path: Defaulted[str] = "/var/lib/flow-aggregator"  # a directory
-    max_size: Defaulted[Count] = 1024  # MB
+    """Store flow records. The store works only with `mode: Aggregate`."""
+    path: Defaulted[str] = "/var/lib/flow-aggregator"
+    """The directory that contains the store's file, `flows.duckdb`."""
+    max_size: Defaulted[Count] = 1024
+    """The maximum size of the store, in MiB, of which 40 are kept free for writing. Less than 64 counts as
+    64."""
     retention: Defaulted[str] = "6h"
+    """How long records are kept, at least `1s`."""
 
 
 class Listen(Section):
-    address: str = ""  # empty: every IPv4 and IPv6 address
+    address: str = ""
+    """The IP address to listen on. If empty, all IPv4 and IPv6 addresses."""
     ipfix_port: Defaulted[Port] = 4739
+    """The TCP or UDP port for IPFIX records from agents."""
     grpc_port: Defaulted[Port] = 14739
+    """The TCP port for gRPC records from agents."""
     stream_port: Defaulted[Port] = 14740
+    """The TCP port of `flowStreamService`."""
 
 
 class ClientConnection(Section):
     kubeconfig: str = ""
+    """The path of a kubeconfig file. If empty, the Pod's ServiceAccount is used."""
 
 
 class AggregatorConfig(Section):
     """The contents of flow-aggregator.conf. The last block of keys is specific to antrea-py."""
 
     mode: Defaulted[str] = "Aggregate"
+    """`Aggregate` joins both Nodes' records of a connection. `Proxy` forwards each record as it arrives, and
+    supports only `flowCollector` and `flowStreamService`."""
     active_flow_record_timeout: Defaulted[str] = "60s"
+    """How often a record is sent for a connection that has only new packet and byte counts."""
     inactive_flow_record_timeout: Defaulted[str] = "90s"
+    """How long a connection without new records stays in the flow table."""
     aggregator_transport_protocol: Defaulted[str] = "tls"
+    """The transport for IPFIX from agents: `tls`, `tcp`, `udp`, or `none` to accept only gRPC. With `tcp` or
+    `udp`, any client that reaches the port can send records."""
     flow_aggregator_address: str = ""
+    """An additional DNS name or IP address for the aggregator's certificate."""
     record_contents: RecordContents = field(default_factory=RecordContents)
+    """Optional fields of flow records."""
     api_server: APIServer = field(default_factory=APIServer)
+    """The aggregator's API, which serves antctl, health probes and metrics."""
     flow_collector: FlowCollector = field(default_factory=FlowCollector)
+    """Export to
+    [an IPFIX or JSON collector](docs/tasks/flow-aggregator.md#send-flows-to-an-ipfix-or-json-collector)."""
     click_house: ClickHouse = field(default_factory=ClickHouse)
+    """Export to [ClickHouse](docs/tasks/flow-sinks.md#send-flows-to-clickhouse)."""
     s3_uploader: S3Uploader = field(default_factory=S3Uploader)
+    """Export to [an S3 bucket](docs/tasks/flow-sinks.md#upload-flows-to-s3-as-csv-or-parquet)."""
     flow_logger: FlowLogger = field(default_factory=FlowLogger)
+    """Export to [a log file](docs/tasks/flow-sinks.md#write-flows-to-a-log-file)."""
     flow_stream_service: FlowStreamService = field(default_factory=FlowStreamService)
+    """The [gRPC stream](docs/tasks/flow-aggregator.md#stream-flows-over-grpc) of flow records."""
     record_buffer_size: Defaulted[Count] = 8192
+    """The number of recent records that are kept for a slow or unreachable collector, and for stream
+    readers."""
     cluster_id: str = field(name="clusterID", default="")
+    """The cluster's identifier in the records for the collector. If empty, the cluster's UUID."""
 
     flow_store: FlowStore = field(default_factory=FlowStore)
+    """The store that [`antctl flows`](docs/tasks/flows.md) queries."""
     max_flows: Positive = 500_000
+    """The maximum number of connections in the flow table. When it is full, the connection that has been idle
+    longest is sent early and evicted."""
     correlation_timeout: Defaulted[str] = "10s"
+    """How long one Node's record of a connection waits for the other Node's. Keep it above the agents' export
+    timeouts."""
     listen: Listen = field(default_factory=Listen)
+    """The address and ports on which the aggregator listens."""
     client_connection: ClientConnection = field(default_factory=ClientConnection)
+    """The connection to the Kubernetes API."""
     run_dir: Defaulted[str] = "/var/run/antrea"
-    certificate_dir: Defaulted[str] = "/etc/flow-aggregator/certs"  # where the sinks' Secrets are mounted
+    """The directory in which the aggregator writes the token for antctl in its Pod."""
+    certificate_dir: Defaulted[str] = "/etc/flow-aggregator/certs"
+    """The directory in which the TLS Secrets for `flowCollector` and `clickHouse` are mounted."""
 
 
 def seconds(text: str) -> float:

@@ -19,30 +19,52 @@ from runtime.errors import ConfigurationError
 
 class Health(Section):
     health_probe_bind_address: Defaulted[str] = ":8080"
+    """The address that serves `/healthz` and `/readyz`, as `[HOST]:PORT`. `"0"` turns it off."""
 
 
 class Metrics(Section):
     bind_address: Defaulted[str] = "0"
+    """The address that serves `/metrics` without authentication, as `[HOST]:PORT`. `"0"` turns it off."""
 
 
 class Webhook(Section):
     host: str = ""
+    """The IP address to listen on. If empty, all addresses."""
     port: Defaulted[Annotated[int, msgspec.Meta(ge=0, le=65535)]] = 9443
+    """The TCP port, on the host's network, that kube-apiserver must be able to reach."""
     cert_dir: Inert[str] = ""
+    """The directory of upstream Antrea's webhook certificate."""
 
 
 class MultiClusterConfig(Section):
     api_version: str = ""
+    """The API version in the file's header. Any value is accepted."""
     kind: Literal["MultiClusterConfig"] = "MultiClusterConfig"
+    """The kind in the file's header. Only the default is accepted."""
     health: Health = msgspec.field(default_factory=Health)
+    """The listener for health probes."""
     metrics: Metrics = msgspec.field(default_factory=Metrics)
+    """The listener for Prometheus metrics."""
     webhook: Webhook = msgspec.field(default_factory=Webhook)
-    leader_election: dict[str, Any] = {}  # only leaseDuration has an effect
+    """The listener for admission webhooks."""
+    leader_election: dict[str, Any] = {}
+    """The election among this controller's replicas. Keys other than `leaseDuration` are accepted without
+    effect. If the duration is invalid, the controller logs a warning and uses the default."""
     service_cidr: str = msgspec.field(name="serviceCIDR", default="")
+    """The member's IPv4 Service range. If empty, it is discovered."""
     pod_cidrs: list[str] = msgspec.field(name="podCIDRs", default_factory=list)
+    """The member's IPv4 Pod ranges. If empty, those of its Nodes. Members that run upstream Antrea see only
+    the ranges that are set here."""
     gateway_ip_precedence: Defaulted[str] = msgspec.field(name="gatewayIPPrecedence", default="private")
+    """The address at which other members reach a gateway Node: `private` or `internal` for its InternalIP,
+    `public` or `external` for its ExternalIP. The Node annotation `multicluster.antrea.io/gateway-ip`
+    overrides it."""
     endpoint_ip_type: Defaulted[str] = msgspec.field(name="endpointIPType", default="ClusterIP")
+    """The addresses that a Service exports for [the translated path](docs/tasks/multicluster-gateways.md):
+    `ClusterIP` or `PodIP`."""
     enable_stretched_network_policy: bool = False
+    """Exchange the label identities that [`scope: ClusterSet`](docs/tasks/multicluster-policies.md) needs.
+    Set it in the leader and in all members."""
 
     @property
     def exports_pod_ips(self) -> bool:

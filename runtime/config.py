@@ -26,7 +26,11 @@ from runtime.userfiles import UserFileError
 
 
 class Section(msgspec.Struct, rename="camel", forbid_unknown_fields=True, kw_only=True):
-    """A mapping in a configuration file; field names are snake_case here and camelCase there."""
+    """A mapping in a configuration file; field names are snake_case here and camelCase there.
+
+    The docstring below each field is its entry in docs/reference/configuration. Write it in Markdown, with
+    links that start with ``docs/``.
+    """
 
 
 T = TypeVar("T", bound=Section)

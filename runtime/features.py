@@ -7,6 +7,7 @@ be enabled only by name, and is listed only then. Other names are errors or warn
 from __future__ import annotations
 
 import enum
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -29,15 +30,16 @@ class Gate:
     stage: Stage
     releases: str  # the first release of each stage, oldest first
     locked: bool = False  # cannot be switched away from its default
+    description: str = ""  # Markdown, for docs/reference/feature-gates.md
 
 
 def _table(text: str) -> dict[str, Gate]:
     gates = {}
-    for line in text.strip().splitlines():
+    for entry in re.split(r"\n(?! )", text.strip()):
+        line, *description = map(str.strip, entry.splitlines())
         name, components, default, stage, releases = line.split(maxsplit=4)
-        gates[name] = Gate(
-            name, components, default.startswith("on"), Stage(stage), releases, default == "on!"
-        )
+        enabled, locked = default.startswith("on"), default == "on!"
+        gates[name] = Gate(name, components, enabled, Stage(stage), releases, locked, " ".join(description))
     return gates
 
 
@@ -45,43 +47,84 @@ def _table(text: str) -> dict[str, Gate]:
 # PreferSameTrafficDistribution is on, as in kube-proxy.
 GATES: Mapping[str, Gate] = _table("""
 AntreaProxy                   A  on   GA         alpha 0.8, beta 0.11, GA 1.14
+    Load-balances [Services](docs/tasks/services.md) in Open vSwitch, unless `antreaProxy.enable` is `false`.
 EndpointSlice                 A  on!  GA         alpha 0.13, beta 1.11, GA 1.14
+    Reads the endpoints of Services from EndpointSlices.
 TopologyAwareHints            A  on!  GA         alpha 1.8, beta 1.12, GA 2.5
+    Prefers the Service endpoints that have a hint for the client's zone.
 ServiceTrafficDistribution    A  on!  GA         beta 2.2, GA 2.5
+    Honors `spec.trafficDistribution` of Services.
 PreferSameTrafficDistribution A  on   ALPHA      alpha 2.5
+    Prefers endpoints on the client's Node for Services with `trafficDistribution: PreferSameNode`.
 CleanupStaleUDPSvcConntrack   A  on   BETA       alpha 1.13, beta 2.1
+    Deletes the UDP conntrack entries of a Service address or port when it is removed.
 LoadBalancerModeDSR           A  off  ALPHA      alpha 1.13
+    Allows direct server return for [Services](docs/tasks/services.md#settings).
 AntreaPolicy                  AC on   BETA       alpha 0.8, beta 1.0
+    Enforces [Antrea-native policies](docs/tasks/policies.md), with their Tiers and Groups.
 Traceflow                     AC on   BETA       alpha 0.8, beta 0.11
+    [Traces packets](docs/tasks/traceflow.md) through the Pod network.
 PacketCapture                 A  off  ALPHA      alpha 2.2
+    [Captures a Pod's packets](docs/tasks/packetcapture.md) to a file.
 FlowExporter                  A  off  ALPHA      alpha 0.9
+    [Exports flow records](docs/tasks/flow-export.md) to FlowExporterDestinations and, with
+    `flowExporter.enable`, to the configured collector.
 NetworkPolicyStats            AC on   BETA       alpha 0.10, beta 1.2
+    Counts [the sessions, packets and bytes of each policy](docs/tasks/policy-statistics.md).
 NodePortLocal                 A  on   GA         alpha 0.13, beta 1.4, GA 1.14
+    [Maps Node ports to Pods](docs/tasks/nodeportlocal.md). Also set `nodePortLocal.enable`.
 Egress                        AC on   BETA       alpha 1.0, beta 1.6
+    Gives Pod traffic that leaves the cluster [a fixed source address](docs/tasks/egress.md).
 EgressTrafficShaping          A  off  ALPHA      alpha 1.14
+    Enforces the `bandwidth` limit of an [Egress](docs/tasks/egress.md).
 EgressSeparateSubnet          A  on   BETA       alpha 1.15, beta 2.3
+    Allows Egress IPs outside the Nodes' subnet, from an ExternalIPPool with `subnetInfo`.
 NodeIPAM                      C  on   BETA       alpha 1.4, beta 1.12
+    Allocates [Pod CIDRs to Nodes](docs/tasks/node-ipam.md). Also set `nodeIPAM.enableNodeIPAM`.
 AntreaIPAM                    AC off  ALPHA      alpha 1.4
+    Allocates Pod addresses from [IPPools](docs/tasks/ip-pools.md), for bridging mode and secondary networks.
 Multicast                     AC on   BETA       alpha 1.5, beta 1.12
+    Forwards IPv4 [multicast](docs/tasks/multicast.md) for Pods. Also set `multicast.enable`.
 Multicluster                  AC off  ALPHA      alpha 1.7
+    Extends Services and policies across [several clusters](docs/tasks/multicluster.md). Also set
+    `multicluster.enableGateway`.
 SecondaryNetwork              A  off  ALPHA      alpha 1.5
+    Gives Pods [additional VLAN or SR-IOV interfaces](docs/tasks/secondary-networks.md).
 ServiceExternalIP             AC on   BETA       alpha 1.5, beta 2.3
+    Allocates [LoadBalancer Service addresses](docs/tasks/egress.md#loadbalancer-service-addresses) from
+    ExternalIPPools.
 TrafficControl                A  off  ALPHA      alpha 1.7
+    [Mirrors or redirects](docs/tasks/traffic-control.md) Pod traffic.
 IPsecCertAuth                 AC off  ALPHA      alpha 1.7
+    Issues certificates for [IPsec](docs/tasks/encryption.md). Also set `ipsec.authenticationMode: cert`.
 ExternalNode                  A  off  ALPHA      alpha 1.8
+    Enforces policies on [machines outside the cluster](docs/tasks/external-nodes.md).
 SupportBundleCollection       AC off  ALPHA      alpha 1.10
+    Uploads [support bundles](docs/operations/supportbundles.md) from Nodes to a file server.
 L7NetworkPolicy               AC off  ALPHA      alpha 1.10
+    Enforces [layer 7 rules](docs/tasks/layer7.md), such as those for HTTP and TLS.
 AdminNetworkPolicy            C  off  DEPRECATED alpha 1.13, deprecated 2.7
+    Enforces the AdminNetworkPolicy and BaselineAdminNetworkPolicy of `policy.networking.k8s.io`.
 ClusterNetworkPolicy          C  off  ALPHA      alpha 2.7
+    Enforces the ClusterNetworkPolicy of `policy.networking.k8s.io`. Antrea's own kind of that name needs only
+    `AntreaPolicy`.
 NodeNetworkPolicy             A  off  ALPHA      alpha 1.15
+    Enforces [policies for the Nodes' own traffic](docs/tasks/node-policies.md).
 NodeLatencyMonitor            A  off  ALPHA      alpha 2.1
+    Measures [round-trip times between Nodes](docs/tasks/node-latency.md).
 BGPPolicy                     A  off  ALPHA      alpha 2.1
+    Advertises Service, Pod and Egress addresses with [BGP](docs/tasks/bgp.md).
 NFTablesHostNetworkMode       A  off  ALPHA      alpha 2.5
+    Allows `hostNetworkMode: nftables`. The agent writes the same nftables rules without it.
 AntreaNodeConfig              A  on   BETA       beta 2.7
+    Applies AntreaNodeConfigs, which configure
+    [the secondary bridge](docs/tasks/secondary-networks.md#configure-the-bridge) of selected Nodes.
 """)
 
 REMOVED: Mapping[str, Gate] = _table("""
 L7FlowExporter                A  off  ALPHA      alpha 1.15, deprecated 2.5, removed 2.6
+    Adds [HTTP requests](docs/tasks/flow-export.md#export-http-requests-l7flowexporter) to flow records. Also
+    turn on `FlowExporter`.
 """)
 
 # A gate on the left does nothing without those on the right.

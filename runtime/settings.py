@@ -18,8 +18,12 @@ class DaemonConfig(Section):
     """Keys of Antrea that controller and agent share."""
 
     feature_gates: dict[str, bool] = {}
+    """Turns [feature gates](docs/reference/feature-gates.md) on or off, as in `{Traceflow: false}`."""
     enable_prometheus_metrics: bool | None = True
+    """Serve [Prometheus metrics](docs/operations/monitoring.md) at `/metrics` on `apiPort`."""
     kube_api_server_override: str = msgspec.field(name="kubeAPIServerOverride", default="")
+    """The address of the Kubernetes API, as `HOST[:PORT]` or a URL. Set it if the API's ClusterIP is
+    unreachable at startup, as in a cluster without kube-proxy."""
 
     @property
     def metrics(self) -> bool:

@@ -52,97 +52,206 @@ NEW_POD_ACTIONS = ("Wait", "Start")
 
 class ClientConnection(Section):
     kubeconfig: str = ""
+    """The path of a kubeconfig file with the server's address and the agent's credentials."""
     accept_content_types: Inert[str] = ""
+    """The media types that upstream Antrea's client accepts."""
     content_type: Inert[str] = ""
+    """The media type that upstream Antrea's client sends."""
     qps: Inert[float] = 0
+    """The requests per second that upstream Antrea's client may send."""
     burst: Inert[int] = 0
+    """The requests that upstream Antrea's client may send in a burst."""
 
 
 class HostNetworkAcceleration(Section):
     enable: bool | None = True
+    """In the `noEncap` and `hybrid` modes, let established connections between Pods skip the host's netfilter
+    hooks."""
 
 
 class AgentConfig(DaemonConfig):
     """The contents of antrea-agent.conf. The last block of keys is specific to antrea-py."""
 
     enable_prometheus_metrics: Annotated[bool | None, when_unset(True)] = None
+    """Serve [Prometheus metrics](docs/operations/monitoring.md) at `/metrics` on `apiPort`. With
+    `nodeType: externalNode`, the default is `false`."""
     client_connection: ClientConnection = field(default_factory=ClientConnection)
+    """The connection to the Kubernetes API. By default, the agent uses its Pod's ServiceAccount."""
     antrea_client_connection: ClientConnection = field(default_factory=ClientConnection)
+    """The connection to antrea-controller. A kubeconfig here takes precedence over `controllerAddress`."""
     cni_socket: str = ""
+    """The path of the Unix socket that the CNI plugin connects to. If empty, `cni.sock` in `runDir`."""
     ovs_bridge: Defaulted[str] = "br-int"
+    """The name of the Open vSwitch bridge that the agent creates for Pods, at most 15 characters."""
     ovs_datapath_type: Defaulted[Annotated[str, spellings(*DATAPATHS)]] = "system"
+    """The Open vSwitch datapath: `system` (kernel), or `netdev` (userspace) for kernels without the
+    `openvswitch` module."""
     ovs_run_dir: Defaulted[str] = "/var/run/openvswitch"
+    """The directory that contains the sockets of Open vSwitch."""
     host_gateway: Defaulted[str] = "antrea-gw0"
+    """The name of the interface between the bridge and the host network, at most 15 characters. An existing
+    gateway keeps its name until the Node reboots."""
     traffic_encap_mode: Defaulted[Annotated[str, spellings(*(mode.value for mode in TrafficMode))]] = "encap"
+    """[How Pod traffic travels between Nodes](docs/get-started/install.md#traffic-modes): `encap` (in a
+    tunnel), `noEncap` (routed), `hybrid` (routed within a subnet, in a tunnel between subnets) or
+    `networkPolicyOnly` (another CNI plugin carries it)."""
     no_snat: bool = field(name="noSNAT", default=False)
+    """Keep a Pod's source address on traffic that leaves the cluster. Allowed only in the `noEncap` and
+    `networkPolicyOnly` modes."""
     tunnel_type: Defaulted[Annotated[str, spellings(*TUNNEL_TYPES)]] = "geneve"
+    """The tunnel protocol between Nodes: `geneve`, `vxlan`, `gre` or `stt`. `stt` works with neither
+    encryption nor the userspace datapath."""
     tunnel_port: int = 0
+    """The tunnel's destination port. 0 selects the standard port, which IPsec requires: 6081 for Geneve, 4789
+    for VXLAN and 7471 for STT."""
     tunnel_csum: bool = False
+    """Compute checksums for the outer headers of tunnel packets."""
     default_mtu: int = field(name="defaultMTU", default=0)
+    """The MTU of Pod interfaces and the gateway, from 576 to 65535 bytes. 0 selects the transport interface's
+    MTU minus the overhead of the tunnel and encryption."""
     host_proc_path_prefix: str = HOST_PREFIX
+    """The directory under which the agent's container mounts the host's `/proc` and network namespaces. Use
+    an empty string for an agent that runs outside a container."""
     disable_tx_checksum_offload: bool = field(name="disableTXChecksumOffload", default=False)
+    """Turn off transmit checksum offload on the interfaces of new Pods, for example if the hardware's offload
+    is faulty."""
     api_port: Defaulted[int] = 10350
+    """The TCP port of the agent's API, which serves antctl, health probes and metrics."""
     tls_cipher_suites: str = ""
+    """The API's TLS 1.2 cipher suites, separated by commas, such as
+    `TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256`. If empty, the TLS library's defaults. TLS 1.3 suites are not
+    configurable."""
     tls_min_version: str = ""
+    """The minimum TLS version: `VersionTLS12` or `VersionTLS13`. An empty value or an older version means TLS
+    1.2."""
     transport_interface: str = ""
+    """The name of the interface for traffic between Nodes. If empty, the agent uses
+    `transportInterfaceCIDRs`, or else the interface that has the Node's IP address."""
     egress: Egress = field(default_factory=Egress)
+    """Settings for [Egresses](docs/tasks/egress.md)."""
     service_cidr: str = field(name="serviceCIDR", default="")
+    """The IPv4 range of ClusterIPs. It is optional, because the agent also learns ClusterIPs from the
+    cluster."""
     service_cidr_v6: str = field(name="serviceCIDRv6", default="")
+    """The IPv6 range of ClusterIPs; see `serviceCIDR`."""
 
     pod_cidrs: str = field(name="podCIDRs", default="")
+    """The cluster's Pod ranges, separated by commas. Traceflow needs them in the `networkPolicyOnly` mode,
+    and encryption needs them if the agent cannot [discover them](docs/tasks/encryption.md#pod-ranges)."""
     snat_fully_random_ports: bool = False
+    """Choose fully random source ports when translating Pod traffic that leaves the cluster."""
     traffic_encryption_mode: Defaulted[Annotated[str, spellings(*ENCRYPTION_MODES)]] = "none"
-    enable_ipsec_tunnel: bool = field(name="enableIPSecTunnel", default=False)  # of Antrea 1.x
+    """[Encryption](docs/tasks/encryption.md) of Pod traffic between Nodes: `none`, `ipsec` or `wireGuard`.
+    Encryption requires the `encap` mode and the kernel datapath."""
+    enable_ipsec_tunnel: bool = field(name="enableIPSecTunnel", default=False)
+    """The Antrea 1.x form of `trafficEncryptionMode: ipsec`."""
     wire_guard: WireGuard = field(default_factory=WireGuard)
+    """Settings for `trafficEncryptionMode: wireGuard`."""
     enable_bridging_mode: bool = False
+    """Connect Pods that have addresses from [IPPools](docs/tasks/ip-pools.md) to the physical network.
+    Requires the `AntreaIPAM` feature gate, the `noEncap` mode, `noSNAT` and `antreaProxy.enable`."""
     cluster_port: Defaulted[int] = 10351
+    """The TCP and UDP port for [gossip between agents](#memberlist). It must differ from `apiPort`."""
     memberlist: Memberlist = field(default_factory=Memberlist)
+    """The gossip protocol with which agents detect failed Nodes, for Egress IPs and Service external IPs."""
     flow_exporter: FlowExporter = field(default_factory=FlowExporter)
-    flow_collector_addr: str = ""  # this key and the next three are from Antrea 1.x
+    """Settings for [flow export](docs/tasks/flow-export.md), which requires the `FlowExporter` feature gate.
+    If an address, duration or protocol is invalid, the agent logs a warning and starts without it."""
+    flow_collector_addr: str = ""
+    """The Antrea 1.x name of `flowExporter.flowCollectorAddr`. It also turns on `flowExporter.enable`, unless
+    that key is set."""
     flow_poll_interval: str = ""
+    """The Antrea 1.x name of `flowExporter.flowPollInterval`."""
     active_flow_export_timeout: str = ""
+    """The Antrea 1.x name of `flowExporter.activeFlowExportTimeout`."""
     idle_flow_export_timeout: str = ""
-    l7_flow_exporter: bool = field(name="L7FlowExporter", default=False)  # alias of the feature gate
+    """The Antrea 1.x name of `flowExporter.idleFlowExportTimeout`."""
+    l7_flow_exporter: bool = field(name="L7FlowExporter", default=False)
+    """Turn on the `L7FlowExporter` feature gate, unless `featureGates` sets it."""
     node_port_local: NodePortLocal = field(default_factory=NodePortLocal)
+    """Settings for [NodePortLocal](docs/tasks/nodeportlocal.md)."""
     npl_port_range: Inert[str] = ""
+    """A key of Antrea 1.x. Use `nodePortLocal.portRange`."""
     dns_server_override: str = ""
+    """The DNS server that the agent queries for `fqdn` rules, as `HOST[:PORT]`. If empty, the `kube-dns`
+    Service, or else the host's resolver."""
     fqdn_cache_min_ttl: int = field(name="fqdnCacheMinTTL", default=0)
+    """The minimum time, in seconds, for which `fqdn` rules match a resolved address. Raise it if applications
+    cache addresses for longer than their DNS TTL."""
     transport_interface_cidrs: list[str] = field(name="transportInterfaceCIDRs", default_factory=list)
+    """Select the interface for traffic between Nodes by its address, which must be in one of these CIDRs.
+    `transportInterface` takes precedence."""
     multicast: Multicast = field(default_factory=Multicast)
+    """Settings for [multicast](docs/tasks/multicast.md)."""
     multicast_interfaces: Inert[list[str]] = []
+    """A key of Antrea 1.x. Use `multicast.multicastInterfaces`."""
     antrea_proxy: AntreaProxy = field(default_factory=AntreaProxy)
+    """Settings for the load balancing of [Services](docs/tasks/services.md)."""
     ipsec: IPsec = field(default_factory=IPsec)
+    """Settings for `trafficEncryptionMode: ipsec`."""
     multicluster: Multicluster = field(default_factory=Multicluster)
+    """Settings for [traffic to other clusters](docs/tasks/multicluster-gateways.md), which requires the
+    `Multicluster` feature gate."""
     node_type: Defaulted[str] = "k8sNode"
+    """`k8sNode`, or `externalNode` on a [machine outside the cluster](docs/tasks/external-nodes.md).
+    `externalNode` requires the `ExternalNode` and `AntreaPolicy` feature gates."""
     external_node: ExternalNode = field(default_factory=ExternalNode)
+    """Settings for `nodeType: externalNode`."""
     audit_logging: AuditLogging = field(default_factory=AuditLogging)
+    """Rotation of the network policy audit log, `/var/log/antrea/networkpolicy/np.log`."""
     secondary_network: SecondaryNetwork = field(default_factory=SecondaryNetwork)
+    """Settings for [additional Pod interfaces](docs/tasks/secondary-networks.md), which require the
+    `SecondaryNetwork` and `AntreaIPAM` feature gates."""
     packet_in_rate: Defaulted[int] = 5000
+    """The packets per second of each kind, such as logged, rejected or DNS packets, that Open vSwitch may
+    [send to the agent](docs/reference/limits.md#packet-ins), from 1 to 1,000,000."""
     host_network_acceleration: HostNetworkAcceleration = field(default_factory=HostNetworkAcceleration)
-    host_network_mode: Defaulted[str] = "iptables"  # the agent uses nftables with either value
+    """Settings for [faster routed traffic](docs/operations/host-network.md#accelerate-routed-pod-traffic)."""
+    host_network_mode: Defaulted[str] = "iptables"
+    """`iptables`, or `nftables` with the `NFTablesHostNetworkMode` feature gate. The agent writes the same
+    nftables rules with either value."""
 
     # antrea-py's own
-    node_name: str = (
-        ""  # the name of the agent's Node; default: NODE_NAME in the environment, then the hostname
-    )
-    run_dir: str = (
-        "/var/run/antrea"  # holds policies, IDs, IPAM results, tokens and, by default, the CNI socket
-    )
-    cni_data_dir: str = "/var/lib/cni/networks"  # the address store of host-local, one folder per network
-    api_address: str = ""  # where the local API listens; empty: every IPv4 and IPv6 address
-    controller_address: str = (
-        ""  # host:port of antrea-controller; default: the endpoints of the Service antrea
-    )
-    antrea_namespace: str = ""  # where antrea-controller lives; default: POD_NAMESPACE, then kube-system
+    node_name: str = ""
+    """The name of the agent's Node or ExternalNode. If empty, the `NODE_NAME` environment variable, or else
+    the hostname."""
+    run_dir: str = "/var/run/antrea"
+    """The directory for the agent's state, such as policies, IDs, IPAM results and tokens."""
+    cni_data_dir: str = "/var/lib/cni/networks"
+    """The directory for Pod address allocations, in the format of the `host-local` plugin."""
+    api_address: str = ""
+    """The IP address on which the API listens. If empty, all IPv4 and IPv6 addresses."""
+    controller_address: str = ""
+    """The address of antrea-controller, as `HOST:PORT`. If empty, the endpoints of the `antrea` Service."""
+    antrea_namespace: str = ""
+    """The Namespace of antrea-controller. If empty, the `POD_NAMESPACE` environment variable, or else
+    `kube-system`."""
     namespace_limits: NamespaceLimits = field(default_factory=NamespaceLimits)
+    """How much of a Node one Namespace may use. Each value is at least 1.
+    [Limits](docs/reference/limits.md#limits-on-each-node) describes what happens past each limit."""
     protect_nftables: bool = field(name="protectNFTables", default=False)
+    """Keep the agent's rules when another program runs `nft flush ruleset`. Requires Linux 5.12 and the
+    `antrea-nftables` DaemonSet, and is not allowed on external nodes. Read about
+    [firewall reloads](docs/operations/host-network.md#keep-the-rules-during-a-firewall-reload) first."""
     tunnel_name: str = "antrea-tun0"
-    policy_wait_timeout: float = 5.0  # seconds that CNI ADD waits for a pod's policies
+    """The name of the tunnel port on the bridge."""
+    policy_wait_timeout: float = 5.0
+    """How long, in seconds, the setup of a new Pod waits for its policies to be realized. After that, the
+    container runtime must retry."""
     new_pods_without_controller: Annotated[str, spellings(*NEW_POD_ACTIONS)] = "Wait"
+    """What a new Pod that a policy selects does while no controller is reachable: `Wait`, or `Start`
+    **without its policies and Egresses**."""
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
+    """Storage for the files of [packet captures](docs/tasks/packetcapture.md)."""
     allow_tunnel_packets_from_pods: bool = False
-    accept_pod_traffic: bool = True  # in the host's iptables and firewalld
+    """Let Pods send to [the Nodes' tunnel port](docs/operations/host-network.md#pods-and-the-tunnel-port).
+    **Any Pod can then forge its source address.**"""
+    accept_pod_traffic: bool = True
+    """Make [the host's firewall](docs/operations/host-network.md#host-firewalls) (iptables, ufw or firewalld)
+    accept Pod traffic and Antrea's ports."""
     controller_heartbeat_timeout: str = periods.HEARTBEAT.default
+    """How long a controller may be silent before the agent switches to another replica, from `500ms` to
+    `60s`. See [failure detection](docs/operations/failure-detection.md)."""
 
     @property
     def metrics(self) -> bool:

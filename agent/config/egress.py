@@ -17,9 +17,15 @@ MOST_IPS = 255  # the number of Egress marks
 
 class Egress(FeatureSection):
     except_cidrs: list[str] = field(name="exceptCIDRs", default_factory=list)
+    """Destination CIDRs to which no Egress applies."""
     max_egress_ips_per_node: Defaulted[int] = field(name="maxEgressIPsPerNode", default=MOST_IPS)
+    """The maximum number of Egress IPs from ExternalIPPools on one Node, up to 255. The Node annotation
+    `node.antrea.io/max-egress-ips` overrides it."""
     snat_fully_random_ports: bool | None = None
+    """Choose fully random source ports for Egress traffic. If unset, the top-level `snatFullyRandomPorts`
+    applies."""
     unique_mac_for_sub_interfaces: bool | None = field(name="uniqueMACForSubInterfaces", default=True)
+    """Give each VLAN interface for Egress IPs a random MAC address instead of its parent's."""
 
     @property
     def exceptions(self) -> list[IPNetwork]:
@@ -44,8 +50,12 @@ class Egress(FeatureSection):
 
 class Memberlist(FeatureSection):
     gossip_verify_outgoing: bool | None = True
+    """Encrypt outgoing gossip messages."""
     gossip_verify_incoming: bool | None = True
+    """Reject gossip messages that are not encrypted with the cluster's key."""
     gossip_failure_timeout: str = periods.GOSSIP.default
+    """How long a Node may be silent before its Egress IPs and Service external IPs move, from `400ms` to
+    `30s`. See [failure detection](docs/operations/failure-detection.md)."""
 
     @property
     def failure_seconds(self) -> float:

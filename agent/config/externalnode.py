@@ -13,12 +13,16 @@ PROTOCOLS = ("tcp", "udp", "icmp", "ip")
 
 
 class BypassRule(Section):
-    """Connections exempt from policy enforcement. ``cidr``: the peer. ``port``: the destination port."""
+    """Connections exempt from policy enforcement."""
 
     direction: str = ""
+    """`ingress` or `egress`. Required."""
     protocol: str = ""
+    """`tcp`, `udp`, `icmp`, or `ip` for all protocols. Required."""
     cidr: str = ""
+    """The peer's addresses, such as `192.0.2.0/24`. Required."""
     port: int = 0
+    """The destination port. Required for `tcp` and `udp`, and not allowed otherwise."""
 
     @property
     def network(self) -> IPNetwork:
@@ -27,7 +31,9 @@ class BypassRule(Section):
 
 class ExternalNode(Section):
     external_node_namespace: str = ""
+    """The Namespace of this machine's ExternalNode. If empty, `default`."""
     policy_bypass_rules: list[BypassRule] = []
+    """Connections that are allowed regardless of policies."""
 
     @property
     def namespace(self) -> str:

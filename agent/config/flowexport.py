@@ -47,13 +47,29 @@ def split_address(text: str) -> tuple[str, int, str]:
 
 class FlowExporter(FeatureSection):
     enable: Annotated[bool | None, when_unset(False)] = None
+    """Send flow records to `flowCollectorAddr`. FlowExporterDestinations need only the feature gate."""
     flow_collector_addr: Annotated[str, when_unset(f"{AGGREGATOR}:4739:tls")] = ""
+    """The collector, as `HOST[:PORT][:PROTOCOL]`. The host is a name, an IP address (IPv6 in brackets) or
+    `NAMESPACE/SERVICE`. The protocol is `tls` (the default), `tcp`, `udp` or `grpc`. The port defaults to
+    4739, or 14739 for `grpc`. Helm and `antctl install --flows` select the aggregator's gRPC port."""
     flow_poll_interval: Annotated[str, when_unset(POLL_INTERVAL)] = ""
+    """How often the agent reads conntrack, at least `1s`. It is also the lower bound of both export
+    timeouts."""
     active_flow_export_timeout: Annotated[str, when_unset(ACTIVE_TIMEOUT)] = ""
+    """How often the agent sends a record for an active connection."""
     idle_flow_export_timeout: Annotated[str, when_unset(IDLE_TIMEOUT)] = ""
-    protocol_filter: list[str] | None = None  # None selects all protocols, and [] selects none
-    max_counted_connections: int = 10_000  # antrea-py only; for the userspace datapath
-    domain_names: bool = False  # antrea-py only
+    """How long a connection must be idle before the agent sends one more record. No others follow until its
+    traffic resumes."""
+    protocol_filter: list[str] | None = None
+    """The protocols to send to `flowCollectorAddr`: `tcp`, `udp` and `sctp`. If unset, all protocols are
+    sent. With `[]`, nothing is sent."""
+    max_counted_connections: int = 10_000
+    """The maximum number of connections that have packet and byte
+    [counters on the userspace datapath](docs/tasks/flow-export.md#counters-on-the-userspace-datapath), up to
+    1,000,000. 0 turns counting off."""
+    domain_names: bool = False
+    """Add [the domain name that the Pod resolved](docs/tasks/flows.md#show-domain-names) to records that are
+    sent over gRPC."""
 
     def inherit(self, old: Mapping[str, str]) -> None:
         """Fill unset keys from the Antrea 1.x keys. An old collector address implies ``enable``."""

@@ -11,7 +11,11 @@ VICI_SOCKET = f"{DIRECTORY}/charon.vici"
 
 class IPsec(Section):
     authentication_mode: Defaulted[str] = "psk"
-    udp_encapsulation: bool = False  # ESP in UDP port 4500, for networks that carry no IP protocol 50
+    """How Nodes authenticate each other: `psk` (a pre-shared key) or `cert` (certificates). `cert` requires
+    the `IPsecCertAuth` feature gate in the agent and the controller."""
+    udp_encapsulation: bool = False
+    """Send ESP inside UDP on port 4500, for networks that drop IP protocol 50. It adds 8 bytes to each
+    packet, and must be the same on all Nodes."""
 
     @property
     def certificates(self) -> bool:

@@ -21,17 +21,31 @@ metrics.REGISTRY.register(SHARED_RESOURCES)
 
 class NamespaceLimits(FeatureSection):
     rules: int = 200_000
+    """The maximum number of a Namespace's policy rules on the Node."""
     rules_per_round: int = 1000
+    """The number of a Namespace's new rules that the agent installs in one round."""
     packet_in_percent: int = 40
+    """A Namespace's share of `packetInRate` and of the packet-in queues, from 1 to 100 percent."""
     audit_log_bytes_per_second: int = 250_000
+    """The bytes per second that a Namespace's policies may write to the audit log."""
     layer7_rules: int = 256
-    layer7_node_rules: int = 1024  # of all policies together
-    layer7_reserved_rules: int = 256  # of those, for cluster-scoped policies only
+    """The maximum number of a Namespace's layer 7 rules on the Node."""
+    layer7_node_rules: int = 1024
+    """The maximum number of layer 7 rules of all policies on the Node: at least `layer7Rules` plus
+    `layer7ReservedRules`, and at most 1,536."""
+    layer7_reserved_rules: int = 256
+    """The part of `layer7NodeRules` that is reserved for cluster-scoped policies."""
     fqdn_cache_names: int = 10_000
+    """The maximum number of domain names that are cached for a Namespace's `fqdn` rules."""
     fqdn_cache_addresses: int = 50_000
+    """The maximum number of addresses that are cached for a Namespace's `fqdn` rules."""
     multicast_memberships: int = 2048
-    packet_captures: int = 2  # running at once
-    packet_capture_size: int = 128  # MiB of all files
+    """The maximum number of a Namespace's multicast memberships: one for each Pod, group and included
+    source."""
+    packet_captures: int = 2
+    """The maximum number of a Namespace's packet captures that run at once."""
+    packet_capture_size: int = 128
+    """The maximum total size, in MiB, of a Namespace's capture files."""
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         check_limits(self, source)

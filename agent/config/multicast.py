@@ -19,9 +19,15 @@ INTERFACE_NAME = re.compile(r"[\w.@+-]{1,15}", re.ASCII)
 
 class Multicast(FeatureSection):
     enable: bool = False
+    """Forward IPv4 multicast for Pods. Requires the `Multicast` feature gate, and is not allowed in the
+    `networkPolicyOnly` mode."""
     multicast_interfaces: list[str] = []
+    """The names of up to 31 interfaces that carry multicast, in addition to the transport interface."""
     igmp_query_versions: Defaulted[list[int]] = field(default_factory=lambda: [1, 2, 3])
+    """IGMP versions, from 1 to 3. Queries use the highest one; hosts with older versions respond too."""
     igmp_query_interval: Defaulted[str] = QUERY_INTERVAL
+    """The time between IGMP queries, from `1s` to `8h`. A membership ends with a leave message, or after
+    three intervals plus 10 seconds without a report."""
 
     def is_enabled(self, gates: FeatureGates) -> bool:
         return self.enable and gates.enabled("Multicast")

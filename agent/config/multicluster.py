@@ -16,18 +16,31 @@ WIREGUARD_PORT = 51821
 
 
 class GatewayWireGuard(WireGuard):
-    port: Defaulted[int] = WIREGUARD_PORT  # the same in all member clusters
+    port: Defaulted[int] = WIREGUARD_PORT
+    """The UDP port of WireGuard between gateways. It must be the same in all member clusters."""
 
 
 class Multicluster(FeatureSection):
-    enable: bool = False  # Antrea 1.x's name of enableGateway
+    enable: bool = False
+    """The Antrea 1.x name of `multicluster.enableGateway`."""
     enable_gateway: bool = False
-    namespace: str = ""  # of the member's antrea-mc-controller; default: the agent's
+    """Forward traffic to other member clusters through gateway Nodes. Requires `antreaProxy.enable`, and
+    `none` for the top-level `trafficEncryptionMode`."""
+    namespace: str = ""
+    """The Namespace of the member's antrea-mc-controller. If empty, the same as `antreaNamespace`."""
     enable_stretched_network_policy: bool = False
+    """Enforce rules with [`scope: ClusterSet`](docs/tasks/multicluster-policies.md). Requires
+    `enableGateway`."""
     enable_pod_to_pod_connectivity: bool = False
+    """Route other members' Pod ranges on the translated path too. The direct path always routes them."""
     traffic_encryption_mode: Defaulted[str] = "none"
+    """Encryption between gateways: `none` or `wireGuard`, the same in all members. `wireGuard` requires the
+    kernel datapath and a `tunnelType` other than `stt`."""
     wire_guard: GatewayWireGuard = field(default_factory=GatewayWireGuard)
+    """Settings for `multicluster.trafficEncryptionMode: wireGuard`."""
     gateway_failure_timeout: str = periods.GATEWAY.default
+    """How long a gateway may be silent before traffic moves to the other gateways, from `450ms` to `60s`. It
+    is rounded to the nearest 150 ms. See [failure detection](docs/operations/failure-detection.md)."""
 
     @property
     def failure_seconds(self) -> float:

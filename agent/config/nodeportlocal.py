@@ -12,7 +12,9 @@ PORTS = "61000-62000"  # the default range
 
 class NodePortLocal(FeatureSection):
     enable: bool = False
+    """Map Node ports to the Pods of annotated Services. Requires the `NodePortLocal` feature gate."""
     port_range: Defaulted[str] = PORTS
+    """The Node ports to allocate, as `FIRST-LAST`. Ports that are in use are skipped."""
 
     def ports(self, gates: FeatureGates) -> range:
         """Return the Node ports that may be mapped to Pod ports; empty if the feature is disabled."""

@@ -9,9 +9,13 @@ from runtime.features import FeatureGates
 
 
 class PacketCapture(FeatureSection):
-    directory: str = "/tmp/antrea/packetcapture/packets"  # the agent owns all *.pcapng files in it
-    max_file_size: int = 128  # MiB
-    max_total_size: int = 1024  # MiB
+    directory: str = "/tmp/antrea/packetcapture/packets"
+    """The absolute path of the directory for capture files. The agent may delete any `*.pcapng` file in
+    it."""
+    max_file_size: int = 128
+    """The maximum size of one file, in MiB, from 1 to half of `maxTotalSize`."""
+    max_total_size: int = 1024
+    """The maximum size of all files on the Node, in MiB."""
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         path, size = self.directory, self.max_file_size

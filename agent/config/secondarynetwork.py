@@ -19,17 +19,25 @@ MAX_UPLINKS = 8
 
 class OVSBridgeConfig(Section):
     bridge_name: str = ""
+    """The name of the bridge, at most 15 characters. Required."""
     physical_interfaces: list[str] = []
+    """The names of up to 8 interfaces that connect the bridge to the physical network."""
     enable_multicast_snooping: bool = False
+    """Turn on multicast snooping on the bridge."""
 
 
 class SecondaryNetwork(FeatureSection):
     """All keys but ``ovsBridges`` are specific to antrea-py."""
 
     ovs_bridges: list[dict[str, Any]] = field(name="ovsBridges", default_factory=list)
+    """At most one Open vSwitch bridge for VLAN networks. It overrides all AntreaNodeConfigs."""
     namespace_isolation: bool = False
+    """Limit each NetworkAttachmentDefinition to the Pods of its own Namespace, unless it has the annotation
+    `ipam.antrea.io/allowed-namespaces`."""
     pod_resources_socket: str = "/var/lib/kubelet/pod-resources/kubelet.sock"
+    """The path of kubelet's Pod resources socket, from which the agent learns a Pod's SR-IOV devices."""
     pci_devices_dir: str = "/sys/bus/pci/devices"
+    """The sysfs directory in which the agent looks up SR-IOV devices."""
 
     @property
     def bridges(self) -> list[OVSBridgeConfig]:

@@ -9,7 +9,8 @@ from runtime.features import FeatureGates
 
 
 class WireGuard(FeatureSection):
-    port: Defaulted[int] = 51820  # the same on all nodes
+    port: Defaulted[int] = 51820
+    """The UDP port of WireGuard. It must be the same on all Nodes."""
 
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         check(1 <= self.port <= 65535, "wireGuard.port", source, self.port, "a port is 1 to 65535")

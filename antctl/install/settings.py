@@ -103,7 +103,7 @@ class Settings:
             return found
         known = [path for keys in KEYS.values() for path in keys]
         hint = "".join(f" Did you mean {each}?" for each in get_close_matches(key, known, 1))
-        raise CommandError(f"--set: unknown key {key!r}.{hint} deploy/base/config lists all keys.")
+        raise CommandError(f"--set: unknown key {key!r}.{hint} docs/reference/configuration lists all keys.")
 
     def enable_flows(self) -> None:
         """Export flow records to the aggregator, unless that would replace the user's own collector."""

@@ -10,6 +10,8 @@ from runtime.config import Section
 
 class LeaderElection(Section):
     lease_duration: str = periods.LEASE.default
+    """How long the leader may be silent before another replica takes over, from `3s` to `60s`. It is rounded
+    up to whole seconds. See [failure detection](docs/operations/failure-detection.md)."""
 
     @property
     def lease_seconds(self) -> int:

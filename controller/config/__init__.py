@@ -26,39 +26,71 @@ DEFAULT_PATH = "/etc/antrea/antrea-controller.conf"
 
 class ClientConnection(Section):
     kubeconfig: str = ""
+    """The path of a kubeconfig file. If empty, the Pod's ServiceAccount is used."""
     qps: Inert[float] = 50.0
+    """The requests per second that upstream Antrea's client may send."""
     burst: Inert[int] = 100
+    """The requests that upstream Antrea's client may send in a burst."""
     accept_content_types: Inert[str] = ""
+    """The media types that upstream Antrea's client accepts."""
     content_type: Inert[str] = ""
+    """The media type that upstream Antrea's client sends."""
 
 
 class Multicluster(Section):
     enable_stretched_network_policy: bool = False
-    namespace: str = ""  # of the member's antrea-mc-controller; default: the controller's
+    """Let rules with `scope: ClusterSet` select the Pods of other member clusters."""
+    namespace: str = ""
+    """The Namespace of the member's antrea-mc-controller. If empty, the controller's own Namespace."""
 
 
 class ControllerConfig(DaemonConfig):
     """The contents of antrea-controller.conf. The last group of keys is specific to antrea-py."""
 
     client_connection: ClientConnection = msgspec.field(default_factory=ClientConnection)
+    """The connection to the Kubernetes API."""
     api_port: Defaulted[int] = 10349
+    """The TCP port of the controller's API, which serves kube-apiserver, agents, antctl and metrics."""
     self_signed_cert: bool | None = True
+    """Generate the API's certificate and store it in the Secret `antrea-controller-tls`. With `false`,
+    [you provide that Secret](docs/get-started/install.md#certificates)."""
     tls_cipher_suites: str = ""
+    """The API's TLS 1.2 cipher suites, separated by commas, such as
+    `TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256`. If empty, the TLS library's defaults. TLS 1.3 suites are not
+    configurable."""
     tls_min_version: str = ""
+    """The minimum TLS version: `VersionTLS12` or `VersionTLS13`. An empty value or an older version means TLS
+    1.2."""
     client_ca_file: str = msgspec.field(name="clientCAFile", default="")
+    """The path of the CA bundle that verifies client certificates. If empty, the cluster's client CA."""
     node_ipam: NodeIPAM = msgspec.field(name="nodeIPAM", default_factory=NodeIPAM)
+    """Settings for the allocation of [Pod CIDRs to Nodes](docs/tasks/node-ipam.md)."""
     ipsec_csr_signer: IPsecCSRSigner = msgspec.field(name="ipsecCSRSigner", default_factory=IPsecCSRSigner)
+    """The signer of the Nodes' [IPsec](docs/tasks/encryption.md) certificates, which requires the
+    `IPsecCertAuth` feature gate."""
     multicluster: Multicluster = msgspec.field(default_factory=Multicluster)
-    # An Antrea 1.x key.
+    """Settings for [multi-cluster policies](docs/tasks/multicluster-policies.md), which require the
+    `Multicluster` feature gate."""
     legacy_crd_mirroring: Inert[bool] = msgspec.field(name="legacyCRDMirroring", default=False)
+    """In Antrea 1.x, this key mirrored the custom resources of older API groups."""
 
-    api_address: str = ""  # the address to listen on; empty: every IPv4 and IPv6 address
-    run_dir: str = "/var/run/antrea"  # certificates and the loopback token are written below it
+    api_address: str = ""
+    """The IP address on which the API listens. If empty, all IPv4 and IPv6 addresses."""
+    run_dir: str = "/var/run/antrea"
+    """The directory in which the controller writes its certificates and the token for antctl in its Pod."""
     namespace_limits: NamespaceLimits = msgspec.field(default_factory=NamespaceLimits)
+    """How much one Namespace may create. Each value is at least 1.
+    [Limits](docs/reference/limits.md#limits-in-the-controller) describes how entries are counted, and what
+    happens past each limit."""
     max_connections: int = 20_000
-    max_connections_per_address: int = 5_000  # kubectl shares kube-apiserver's IP
+    """The maximum number of connections to one replica's API. Each agent opens two."""
+    max_connections_per_address: int = 5_000
+    """The maximum number of connections from one IPv4 address or IPv6 /64. All requests through
+    kube-apiserver share its address."""
     egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
+    """Settings for [Egress IPs on AWS](docs/tasks/egress-aws.md)."""
     leader_election: LeaderElection = msgspec.field(default_factory=LeaderElection)
+    """The election of a leader among [the controller's replicas](docs/operations/high-availability.md)."""
 
     @property
     def self_signed(self) -> bool:

@@ -11,7 +11,9 @@ from runtime.features import FeatureGates
 
 class EgressAWS(Section):
     enable: bool = False
-    region: str = ""  # empty: the AWS SDK's default region
+    """Assign Egress IPs to the EC2 network interfaces of their Nodes. Requires the `Egress` feature gate."""
+    region: str = ""
+    """The AWS region, such as `eu-west-1`. If empty, the AWS SDK's default region."""
 
     def check(self, gates: FeatureGates, source: str) -> None:
         """Validate the section if it is enabled. Raises ConfigurationError."""

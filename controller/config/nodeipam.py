@@ -16,11 +16,19 @@ _MAX_NODE_BITS = {4: 22, 6: 16}  # between the cluster's and a Node's prefix len
 
 class NodeIPAM(Section):
     enable_node_ipam: bool = msgspec.field(name="enableNodeIPAM", default=False)
+    """Allocate Pod CIDRs to Nodes, in place of kube-controller-manager. Requires the `NodeIPAM` feature
+    gate."""
     cluster_cidrs: list[str] = msgspec.field(name="clusterCIDRs", default_factory=list)
+    """The ranges to allocate from: one CIDR, or one of each IP family. A Node's `spec.podCIDR` comes from the
+    first."""
     service_cidr: str = msgspec.field(name="serviceCIDR", default="")
+    """The IPv4 Service range, which is excluded from allocation."""
     service_cidr_v6: str = msgspec.field(name="serviceCIDRv6", default="")
+    """The IPv6 Service range, which is excluded from allocation."""
     node_cidr_mask_size_ipv4: Defaulted[int] = msgspec.field(name="nodeCIDRMaskSizeIPv4", default=24)
+    """The prefix length of a Node's IPv4 CIDR: 16 to 30, and at most 22 bits longer than the cluster's."""
     node_cidr_mask_size_ipv6: Defaulted[int] = msgspec.field(name="nodeCIDRMaskSizeIPv6", default=64)
+    """The prefix length of a Node's IPv6 CIDR: 64 to 126, and at most 16 bits longer than the cluster's."""
 
     @property
     def clusters(self) -> list[Network]:

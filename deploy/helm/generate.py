@@ -64,7 +64,7 @@ def _schema(shape: Document) -> str:
     return json.dumps(head | values.schema(shape)) + "\n"
 
 
-def _gates() -> Iterator[Document]:
+def gate_settings() -> Iterator[Document]:
     """Yield a settings row per feature gate. If any daemon uses a gate, all that declare it receive it."""
     heeded = {
         AGENT: {gate for each in agent.registry.FEATURES for gate in each.gates},
@@ -116,7 +116,7 @@ def _antrea() -> Iterator[tuple[str, str]]:
     of_manifests = dict(_workload_defaults([each for name in workloads for each in read[name]]))
     text = values.with_defaults((CHARTS / "antrea/values.yaml").read_text(), of_manifests)
     yield "values.yaml", text
-    defaults, gates = yaml.safe_load(text), list(_gates())
+    defaults, gates = yaml.safe_load(text), list(gate_settings())
     del defaults["featureGates"]
     yield "generated/settings.yaml", _rows([*values.settings(defaults, FILES, IDLE), *gates])
     yield "generated/sections.yaml", _rows(values.sections(defaults))

@@ -11,7 +11,7 @@ imagePullSecrets: []
 crds:
   install: true # except those that another release or Multi-Cluster Services implementation has installed
 
-# The controller's settings: see docs/tasks/multicluster.md.
+# The controller's settings: see docs/reference/configuration/antrea-mc-controller.md.
 serviceCIDR: ""
 podCIDRs: []
 gatewayIPPrecedence: private

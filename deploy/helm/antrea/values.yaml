@@ -1,4 +1,5 @@
 # The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/get-started/helm.md is the manual.
+# docs/reference/configuration describes the values that set a key of the agent or the controller.
 
 # -- Images
 
@@ -18,33 +19,25 @@ crds: {install: true}
 # For example {NodeNetworkPolicy: true}. Each goes to the agent, the controller or both, as it is needed.
 featureGates: {}
 logVerbosity: 0
-# The URL of the Kubernetes API, for clusters without kube-proxy.
 kubeAPIServerOverride: ""
 
 # -- The pod network
 
-# encap, noEncap, hybrid or networkPolicyOnly.
 trafficEncapMode: encap
-# geneve, vxlan, gre or stt. Port 0 is the protocol's usual one.
 tunnelType: geneve
 tunnelPort: 0
 tunnelCsum: false
-# 0: the transport interface's MTU minus tunnel and encryption overhead.
 defaultMTU: 0
-# The interface for inter-node traffic, by name or subnet. Default: the one with the Node's IP.
 transportInterface: ""
 transportInterfaceCIDRs: []
 hostGateway: antrea-gw0
-# Comma-separated Pod CIDRs of the cluster: for networkPolicyOnly, and for encryption if discovery fails.
 podCIDRs: ""
-# With noEncap, pods keep their addresses outside of the cluster.
 noSNAT: false
 snatFullyRandomPorts: false
 disableTXChecksumOffload: false
 ovs:
   bridgeName: br-int
-  # (antrea-py) netdev for kernels without the module openvswitch.
-  datapathType: system
+  datapathType: system # (antrea-py)
   hwOffload: false # no effect
 cni:
   # Where the container runtime looks for plugins. Debian's containerd uses /usr/lib/cni.
@@ -61,68 +54,53 @@ cni:
 
 # -- Encryption: docs/tasks/encryption.md
 
-# none, ipsec or wireGuard.
 trafficEncryptionMode: none
 wireGuard: {port: 51820}
 ipsec:
-  # psk, or cert with the feature gate IPsecCertAuth.
   authenticationMode: psk
   # Empty: you create the Secret antrea-ipsec.
   psk: ""
-  # (antrea-py) ESP in UDP port 4500.
-  udpEncapsulation: false
+  udpEncapsulation: false # (antrea-py)
   csrSigner: {autoApprove: true, selfSignedCA: true}
 
 # -- Services and Egress: docs/tasks/services.md, docs/tasks/egress.md
 
 antreaProxy:
   enable: true
-  # Also handle NodePorts and external IPs, replacing kube-proxy.
   proxyAll: false
   nodePortAddresses: []
-  # By namespace/name or ClusterIP.
   skipServices: []
   proxyLoadBalancerIPs: true
   serviceProxyName: ""
-  # nat or dsr.
   defaultLoadBalancerMode: nat
   disableServiceHealthCheckServer: false
   serviceHealthCheckServerBindAddress: ""
-# The ClusterIP ranges, used if antreaProxy is disabled.
 serviceCIDR: ""
 serviceCIDRv6: ""
 nodePortLocal: {enable: false, portRange: 61000-62000}
 multicast: {enable: false, multicastInterfaces: [], igmpQueryVersions: [1, 2, 3], igmpQueryInterval: 125s}
 egress:
-  # Destinations for which no Egress applies.
   exceptCIDRs: []
   maxEgressIPsPerNode: 255
-  # null: use the top-level snatFullyRandomPorts.
   snatFullyRandomPorts: null
   uniqueMACForSubInterfaces: true
 
 # -- Policies and flows
 
-# Rotation of np.log: megabytes, files, days.
 auditLogging: {maxSize: 500, maxBackups: 3, maxAge: 28, compress: true}
-# For FQDN rules: the DNS server that agents query, and the minimum TTL in seconds.
 dnsServerOverride: ""
 fqdnCacheMinTTL: 0
-# Maximum packet-ins per second from OVS to the agent, per category.
 packetInRate: 5000
 webhooks:
   # Gives each Namespace the label antrea.io/metadata.name.
   labelsMutator: {enable: false}
-# Needs the feature gate FlowExporter.
 flowExporter:
   enable: false
   flowCollectorAddr: flow-aggregator/flow-aggregator:14739:grpc
   flowPollInterval: 5s
   activeFlowExportTimeout: 5s
   idleFlowExportTimeout: 15s
-  # null: all protocols.
   protocolFilter: null
-  # Adds the domain name that the Pod resolved to each flow.
   domainNames: false
 
 # -- The APIs of agent and controller
@@ -148,10 +126,8 @@ agent:
   memberlist:
     gossipVerifyOutgoing: true
     gossipVerifyIncoming: true
-    # (antrea-py) 400ms to 30s; docs/operations/failure-detection.md.
-    gossipFailureTimeout: 400ms
-  # (antrea-py) 500ms to 60s.
-  controllerHeartbeatTimeout: 500ms
+    gossipFailureTimeout: 400ms # (antrea-py)
+  controllerHeartbeatTimeout: 500ms # (antrea-py)
   enablePrometheusMetrics: true
   # (antrea-py) Keys of antrea-agent.conf that have no value here.
   extraConfig: {}
@@ -212,12 +188,10 @@ agent:
 controller:
   # (antrea-py) Each needs a node of its own; docs/operations/high-availability.md.
   replicas: 1
-  # (antrea-py) 3s to 60s; docs/operations/failure-detection.md.
-  leaderElection: {leaseDuration: 3s}
+  leaderElection: {leaseDuration: 3s} # (antrea-py)
   apiPort: 10349
   # If not 0, the NodePort of the Service antrea.
   apiNodePort: 0
-  # false: you provide the Secret antrea-controller-tls.
   selfSignedCert: true
   enablePrometheusMetrics: true
   # (antrea-py) Keys of antrea-controller.conf that have no value here.
@@ -264,8 +238,7 @@ multicluster:
   namespace: ""
   enableStretchedNetworkPolicy: false
   enablePodToPodConnectivity: false
-  # (antrea-py) 450ms to 60s; docs/operations/failure-detection.md.
-  gatewayFailureTimeout: 450ms
+  gatewayFailureTimeout: 450ms # (antrea-py)
   trafficEncryptionMode: none
   wireGuard: {port: 51821}
 

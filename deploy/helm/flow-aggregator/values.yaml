@@ -1,5 +1,6 @@
 # The names are those of Antrea's own chart; "(antrea-py)" marks additions. docs/get-started/helm.md is the manual, and
-# docs/tasks/flow-aggregator.md explains the settings. `make generate` takes defaults from deploy/flow-aggregator.
+# docs/reference/configuration/flow-aggregator.md describes the settings.
+# `make generate` takes defaults from deploy/flow-aggregator.
 
 # The same image as agent and controller.
 image: {repository: antrea-py, tag: "", pullPolicy: IfNotPresent}
@@ -13,13 +14,10 @@ logVerbosity: 0
 
 # -- Collecting
 
-# Aggregate joins both nodes' records of a connection; Proxy passes each on to flowCollector.
 mode: Aggregate
 activeFlowRecordTimeout: 60s
 inactiveFlowRecordTimeout: 90s
-# For IPFIX from agents: tls, tcp, udp or none.
 aggregatorTransportProtocol: tls
-# An additional name or IP for the aggregator's certificate.
 flowAggregatorAddress: ""
 recordBufferSize: 8192
 clusterID: ""
@@ -28,16 +26,14 @@ apiServer: {apiPort: 10348, tlsCipherSuites: "", tlsMinVersion: ""}
 
 # -- Flow destinations
 
-# (antrea-py) The store that `antctl flows` queries.
-flowStore:
+flowStore: # (antrea-py)
   enable: true
-  maxSize: 1024 # MB
+  maxSize: 1024
   retention: 6h
   # A PersistentVolumeClaim that keeps flows when the Pod is replaced.
   existingClaim: ""
 flowCollector:
   enable: false
-  # HOST:PORT:PROTOCOL
   address: ""
   observationDomainID: ""
   recordFormat: IPFIX
@@ -45,7 +41,6 @@ flowCollector:
   maxIPFIXMsgSize: 0
   includeK8sNames: true
   includeK8sUIDs: false
-  # The Secrets have ca.crt, and tls.crt with tls.key.
   tls: {enable: false, caSecretName: "", clientSecretName: "", serverName: "", minVersion: ""}
 clickHouse:
   enable: false
@@ -53,7 +48,6 @@ clickHouse:
   commitInterval: 8s
   compress: true
   debug: false
-  # caCert: trust ca.crt of the Secret clickhouse-ca.
   tls: {insecureSkipVerify: false, caCert: false}
   # Empty: you create the Secret clickhouse-secret with these keys.
   connectionSecret: {username: "", password: ""}
@@ -71,9 +65,9 @@ s3Uploader:
 flowLogger:
   enable: false
   path: /tmp/antrea-flows.log
-  maxSize: 100 # MB
+  maxSize: 100
   maxBackups: 3
-  maxAge: 0 # days; 0: no limit
+  maxAge: 0
   compress: true
   recordFormat: CSV
   prettyPrint: true

@@ -1,0 +1,54 @@
+"""The reference of feature gates, from the table in ``runtime.features``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from deploy.helm.generate import gate_settings
+from manual.reference.markdown import anchor, page, table
+from runtime.features import GATES, REMOVED, REQUIRES, Gate, Stage
+
+_INTRODUCTION = """\
+A feature gate turns a feature on or off. With [`antctl install`](../get-started/install.md#configuration) or
+[Helm](../get-started/helm.md), pass `--set featureGates.NAME=true`. In [a file](configuration/README.md),
+write `featureGates: {NAME: true}` for each of the gate's components, and restart them.
+`antctl get featuregates` shows the current state.
+
+`AllAlpha` and `AllBeta` set all gates of a stage, except those that you set by name. A gate without a value
+in the file is off. An unknown gate is ignored with a warning. The stages are those of Antrea v2.7."""
+
+
+def _link(name: str) -> str:
+    return f"[{name}](#{anchor(name)})"
+
+
+def _default(gate: Gate) -> str:
+    return "on" if gate.default else "off"
+
+
+def _stage(gate: Gate) -> str:
+    return "GA" if gate.stage is Stage.GA else gate.stage.value.title()
+
+
+def _entry(gate: Gate, files: Iterable[str]) -> Iterator[str]:
+    components = [file.removesuffix(".conf") for file in files]
+    yield f"## {gate.name}"
+    yield f"Default: {_default(gate)}. Stage: {_stage(gate)}. Components: {', '.join(components)}."
+    sentences = [gate.description.replace("](docs/", "](../")]
+    sentences += [f"Requires {_link(name)}." for name in REQUIRES.get(gate.name, ())]
+    if gate.locked:
+        sentences.append("This gate cannot be turned off.")
+    if gate.name in REMOVED:
+        sentences.append("Upstream Antrea has removed this gate, so `AllAlpha` does not include it.")
+    if "antrea-controller" in components and "C" not in gate.components:
+        sentences.append("`antctl install --set` sets it only for the agent; edit the controller's file too.")
+    yield " ".join(sentences)
+
+
+def pages() -> dict[str, str]:
+    gates = sorted({**GATES, **REMOVED}.values(), key=lambda gate: gate.name.lower())
+    files = {row["value"].removeprefix("featureGates."): row["keys"] for row in gate_settings()}
+    rows = [(_link(gate.name), _default(gate), _stage(gate)) for gate in gates]
+    summary = table(("Gate", "Default", "Stage"), rows)
+    entries = (block for gate in gates for block in _entry(gate, files[gate.name]))
+    return {"feature-gates.md": page("Feature gates", "runtime.features", _INTRODUCTION, summary, *entries)}
