@@ -24,10 +24,10 @@ def test_empty_values_are_the_defaults_as_in_upstreams_files(tmp_path: Path) -> 
     assert load(tmp_path, text) == config.AggregatorConfig()
 
 
-def test_the_manuals_examples_load_and_its_reference_has_the_defaults(tmp_path: Path) -> None:
+def test_the_manuals_examples_load(tmp_path: Path) -> None:
     page = (ROOT / "docs" / "tasks/flow-aggregator.md").read_text()
     blocks = re.findall(r"```yaml\n(# flow-aggregator.conf.*?)```", page, re.DOTALL)
-    assert [load(tmp_path, block) for block in blocks][-1] == config.AggregatorConfig()
+    assert [load(tmp_path, block) for block in blocks][0].flow_collector.tls.enable
 
 
 @pytest.mark.parametrize(

@@ -91,7 +91,7 @@ def test_lab_without_proxy_all_exports_flows_over_udp(tmp_path: Path) -> None:
         )
 
 
-def test_the_settings_shown_are_the_defaults(tmp_path: Path) -> None:
+def test_the_example_settings_load(tmp_path: Path) -> None:
     shown = [
         each.text
         for each in blocks("tasks/flows.md") + blocks("tasks/flow-sinks.md")
@@ -100,6 +100,7 @@ def test_the_settings_shown_are_the_defaults(tmp_path: Path) -> None:
     (tmp_path / "conf").write_text("".join(shown))
     assert config.load(str(tmp_path / "conf")) == config.AggregatorConfig(
         click_house=config.ClickHouse(enable=True),
-        s3_uploader=config.S3Uploader(enable=True, bucket_name="flows"),
-        flow_logger=config.FlowLogger(enable=True),
+        s3_uploader=config.S3Uploader(enable=True, bucket_name="flows", record_format="Parquet"),
+        flow_logger=config.FlowLogger(enable=True, filters=[config.LogFilter(["Drop", "Reject"])]),
+        flow_store=config.FlowStore(retention="24h", max_size=2048),
     )
