@@ -8,18 +8,19 @@ from typing import Any
 
 import msgspec
 from aiohttp import web
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
+from aggregator.incidents import KINDS
 from aggregator.pipeline import STEP, Pipeline
 from apis.flow.ipfix.named import named
 from apis.flow.ipfix.templates import Templates
 from apis.flow.words import PROTOCOLS
 from apiserver.request import JSON, Context
 from apiserver.server import ApiServer
+from runtime import metrics
 from runtime.pace import paced
 
-_PREFIX = "antrea_flow_aggregator_"
 _PROTOCOLS = {name.lower(): number for number, name in PROTOCOLS.items()}
 _FILTERS = {
     "srcip": "source_ip",
@@ -29,6 +30,41 @@ _FILTERS = {
     "dstport": "destination_transport_port",
 }
 _EXPORTERS = {"clickHouse": "ClickHouse", "s3Uploader": "S3", "flowLogger": "Log", "flowCollector": "IPFIX"}
+
+_RECEIVED = metrics.define(
+    "counter", "antrea_flow_aggregator_records_received_total", "Flow records received from agents."
+)
+_EXPORTED = metrics.define(
+    "counter", "antrea_flow_aggregator_records_exported_total", "Flow records passed to the sinks."
+)
+_FLOWS = metrics.define(
+    "gauge", "antrea_flow_aggregator_flows", "Connections in the flow table, which holds at most `maxFlows`."
+)
+_CONNECTED = metrics.define(
+    "gauge", "antrea_flow_aggregator_exporters", "Agents that are connected over TCP or gRPC."
+)
+_INCIDENTS = metrics.define(
+    "counter",
+    "antrea_flow_aggregator_incidents_total",
+    f"Problems with incoming flow records. The kind is one of `{'`, `'.join(KINDS)}`.",
+    "kind",
+)
+_SENT = metrics.define(
+    "counter", "antrea_flow_aggregator_sink_records_sent_total", "Flow records delivered to the sink.", "sink"
+)
+_DROPPED = metrics.define(
+    "counter",
+    "antrea_flow_aggregator_sink_records_dropped_total",
+    "Flow records that were dropped instead of being delivered to the sink.",
+    "sink",
+)
+_UP = metrics.define(
+    "gauge",
+    "antrea_flow_aggregator_sink_up",
+    "0 while the sink is failing, otherwise 1. Sinks are named as in the configuration, such as "
+    "`clickHouse`.",
+    "sink",
+)
 
 
 class Reports(Collector):
@@ -76,21 +112,14 @@ class Reports(Collector):
 
     def collect(self) -> Iterator[Metric]:
         pipeline = self._pipeline
-        yield CounterMetricFamily(_PREFIX + "records_received", "From exporters.", pipeline.received)
-        yield CounterMetricFamily(_PREFIX + "records_exported", "Handed to the sinks.", pipeline.exported)
-        yield GaugeMetricFamily(_PREFIX + "flows", "In the table.", len(pipeline.correlator.connections))
-        yield GaugeMetricFamily(_PREFIX + "exporters", "Connected over TCP or gRPC.", pipeline.exporters)
-        incidents = CounterMetricFamily(_PREFIX + "incidents", "With incoming records.", labels=["kind"])
-        for kind, count in pipeline.incidents.counts.items():
-            incidents.add_metric([kind], count)
-        sent = CounterMetricFamily(_PREFIX + "sink_records_sent", "Delivered.", labels=["sink"])
-        dropped = CounterMetricFamily(_PREFIX + "sink_records_dropped", "Given up.", labels=["sink"])
-        up = GaugeMetricFamily(_PREFIX + "sink_up", "0 while a sink has a problem.", labels=["sink"])
-        for name, sink in pipeline.sinks.items():
-            sent.add_metric([name], sink.sent)
-            dropped.add_metric([name], sink.dropped)
-            up.add_metric([name], not sink.problem)
-        yield from (incidents, sent, dropped, up)
+        yield _RECEIVED.sample(pipeline.received)
+        yield _EXPORTED.sample(pipeline.exported)
+        yield _FLOWS.sample(len(pipeline.correlator.connections))
+        yield _CONNECTED.sample(pipeline.exporters)
+        yield _INCIDENTS.samples(pipeline.incidents.counts.items())
+        yield _SENT.samples((name, sink.sent) for name, sink in pipeline.sinks.items())
+        yield _DROPPED.samples((name, sink.dropped) for name, sink in pipeline.sinks.items())
+        yield _UP.samples((name, not sink.problem) for name, sink in pipeline.sinks.items())
 
 
 def _wanted(query: Mapping[str, str]) -> dict[str, Any]:

@@ -36,10 +36,9 @@ from runtime.tasks import Supervisor
 
 logger = log.get("aggregator")
 
-_EXPIRATION = metrics.Gauge(
+_EXPIRATION = metrics.gauge(
     "antrea_flow_aggregator_certificate_expiration_seconds",
-    "When the serving certificate expires, in seconds since 1970.",
-    registry=metrics.REGISTRY,
+    "When the serving certificate expires, as a Unix timestamp.",
 )
 
 FILE_SECONDS = 1.0  # between two looks at the configuration

@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from antctl.commands import COMMANDS, GROUPS, Spec, available, is_group, subgroups
+from antctl.commands import COMMANDS, GROUPS, Spec, available, examples, is_group, subgroups
 from antctl.errors import CommandError
 from antctl.mode import Mode
 from antctl.session import Session
@@ -36,22 +36,32 @@ Run = Callable[[Session, dict[str, str], list[str], str], str]
 def global_options() -> list[click.Parameter]:
     return [
         click.Option(
-            ["-k", "--kubeconfig"], default="", metavar="PATH", help="absolute path to the kubeconfig file"
+            ["-k", "--kubeconfig"],
+            default="",
+            metavar="PATH",
+            help="the kubeconfig file; default: $KUBECONFIG, or ~/.kube/config",
         ),
         click.Option(["--context"], default="", metavar="NAME", help="the kubeconfig context to use"),
         click.Option(
             ["-s", "--server"], default="", metavar="URL", help="address and port of the API server"
         ),
         click.Option(
-            ["-t", "--timeout"], default="0", metavar="DURATION", help="give up after this time; 0: never"
+            ["-t", "--timeout"], default="0", metavar="DURATION", help="time limit of a request; 0 means none"
         ),
-        click.Option(["-v", "--verbose"], is_flag=True, help="show the requests on stderr"),
+        click.Option(["-v", "--verbose"], is_flag=True, help="print each request on stderr"),
     ]
 
 
 def all_namespaces_option() -> click.Option:
     """Return kubectl's -A for a list. In a ``leaf`` command it overrides -n."""
-    return click.Option(["-A", "--all-namespaces"], is_flag=True, help="all Namespaces (the default)")
+    return click.Option(["-A", "--all-namespaces"], is_flag=True, help="list all Namespaces (the default)")
+
+
+def output_option(formats: Sequence[str], default: str = "table") -> click.Option:
+    text = f"output format: {', '.join(formats)}"
+    return click.Option(
+        ["-o", "--output"], default=default, show_default=bool(default), metavar="FORMAT", help=text
+    )
 
 
 GLOBALS = frozenset({"kubeconfig", "context", "server", "timeout", "verbose"})
@@ -83,12 +93,12 @@ def leaf(
 ) -> click.Command:
     """Build a click command that has no subcommands.
 
-    ``argument`` names its positional arguments. ``output`` is the default format, or None if the command has
-    no -o flag.
+    ``argument`` names its positional arguments, and ends in "..." if there may be any number. ``output`` is
+    the default format, or None if the command has no -o flag.
     """
 
     def invoke(words: tuple[str, ...], **values: Any) -> None:
-        limit = len(argument.split())
+        limit = len(words) if argument.endswith("...") else len(argument.split())
         if len(words) > limit and limit:
             raise CommandError(f"accepts at most {limit} arg(s), received {len(words)}")
         if len(words) > limit and (output is not None or spec.group == "check"):
@@ -111,9 +121,7 @@ def leaf(
 
     params: list[click.Parameter] = list(options)
     if output is not None:
-        params.append(
-            click.Option(["-o", "--output"], default=output, metavar="FORMAT", help="|".join(formats))
-        )
+        params.append(output_option(formats, output))
     params += global_options()
     params.append(click.Argument(["words"], nargs=-1, metavar=f"[{argument}]" if argument else ""))
     help_text = (text or spec.help).replace("${component}", mode.component)
@@ -175,6 +183,7 @@ class Group(click.Group):
             if cmd_name == spec.name or cmd_name in spec.aliases:
                 module = importlib.import_module(f"antctl.commands.{spec.module}")
                 command: click.Command = module.build(spec, self._mode)
+                command.epilog = examples.epilog(spec)
                 return command
         return None
 

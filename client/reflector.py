@@ -41,11 +41,11 @@ IDLE_SECONDS = 150.0
 LIST_IDLE_SECONDS = 30.0
 PAGE_SIZE = 500  # objects per list request; a page of 3 kB Pods is 1.5 MB and decodes in a few ms
 
-_WATCHES = metrics.Gauge(
+_WATCHES = metrics.gauge(
     "antrea_kubernetes_watches",
     "Watches of the Kubernetes API that the process has open or is opening.",
-    ["path", "field_selector"],
-    registry=metrics.REGISTRY,
+    "path",
+    "field_selector",
 )
 
 # Within a cluster, decompressing a list takes longer than transferring it uncompressed.

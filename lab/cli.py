@@ -57,7 +57,7 @@ def feature_gates(text: str) -> dict[str, bool]:
     "--nodes",
     default=2,
     show_default=True,
-    help="Start this many nodes. With 0, only the control plane runs, without root.",
+    help="Start this many nodes. With 0, only the control plane runs, without root or Open vSwitch.",
 )
 @click.option(
     "--clusters",
@@ -102,7 +102,7 @@ def feature_gates(text: str) -> dict[str, bool]:
     is_flag=True,
     help="Make Services reachable from nodes and from outside, including NodePorts.",
 )
-@click.option("--flows", is_flag=True, help="Record who talks to whom, for `antctl flows`.")
+@click.option("--flows", is_flag=True, help="Record connections for `antctl flows`.")
 @click.option(
     "--feature-gates",
     "gates",
@@ -120,7 +120,8 @@ def feature_gates(text: str) -> dict[str, bool]:
     "--controller-config",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Give every controller the settings of this antrea-controller.conf.",
+    help="Give every controller the settings of this antrea-controller.conf. antrea-mc-controller "
+    "uses its leaderElection too.",
 )
 @click.option(
     "-f",

@@ -7,10 +7,11 @@ from collections.abc import Callable, Hashable, Iterable
 from typing import NamedTuple
 
 import msgspec
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from runtime.config import Section, check
+from runtime.metrics import define
 
 CLUSTER = ""  # in place of a Namespace, for cluster-scoped objects
 
@@ -97,7 +98,14 @@ class SharedResources(Collector):
     """Exports ``antrea_COMPONENT_shared_resource_{used,capacity,namespace_max}{resource}``."""
 
     def __init__(self, component: str) -> None:
-        self._prefix = f"antrea_{component}_shared_resource"
+        self._metrics = {
+            field: define("gauge", f"antrea_{component}_shared_resource_{field}", text, "resource")
+            for field, text in (
+                ("used", "Units in use of a resource that Namespaces share."),
+                ("capacity", "Total units of a resource that Namespaces share."),
+                ("namespace_max", "The largest use of a shared resource by one Namespace."),
+            )
+        }
         self._sources: dict[str, Callable[[], Usage]] = {}
 
     def track(self, resource: str, usage: Callable[[], Usage]) -> None:
@@ -106,16 +114,9 @@ class SharedResources(Collector):
 
     def collect(self) -> Iterable[Metric]:
         usages = {resource: usage() for resource, usage in self._sources.items()}
-        for field, text in (
-            ("used", "Units of a shared resource that are in use."),
-            ("capacity", "Units of a shared resource that exist."),
-            ("namespace_max", "The largest use of a shared resource by one Namespace."),
-        ):
-            family = GaugeMetricFamily(f"{self._prefix}_{field}", text, labels=("resource",))
-            for resource, usage in usages.items():
-                family.add_metric((resource,), getattr(usage, field))
-            if usages:
-                yield family
+        if usages:
+            for field, metric in self._metrics.items():
+                yield metric.samples((resource, getattr(usage, field)) for resource, usage in usages.items())
 
 
 def check_limits(limits: Section, source: str) -> None:

@@ -25,18 +25,20 @@ logger = log.get(__name__)
 
 Key = TypeVar("Key", bound=Hashable)
 
-QUEUE_LENGTH = metrics.Gauge(
-    "antrea_reconcile_queue_length", "Keys that wait to be reconciled.", ["name"], registry=metrics.REGISTRY
+QUEUE_LENGTH = metrics.gauge(
+    "antrea_reconcile_queue_length",
+    "Objects that are ready to be reconciled. It is 0 or 1 for a reconciler that handles all of its "
+    "objects in one pass.",
+    "name",
 )
-DURATION = metrics.Histogram(
+DURATION = metrics.histogram(
     "antrea_reconcile_duration_seconds",
-    "The time that one reconciliation takes.",
-    ["name"],
+    "Duration of one reconciliation, by the reconciler's name.",
+    "name",
     buckets=(0.001, 0.01, 0.1, 1, 10),
-    registry=metrics.REGISTRY,
 )
-ERRORS = metrics.Counter(
-    "antrea_reconcile_errors_total", "Reconciliations that failed.", ["name"], registry=metrics.REGISTRY
+ERRORS = metrics.counter(
+    "antrea_reconcile_errors_total", "Failed reconciliations, by the reconciler's name.", "name"
 )
 
 

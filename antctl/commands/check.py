@@ -20,15 +20,31 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         image = click.Option(
             ["--test-image"],
             default="",
-            help="has sh, ls and modprobe; default: antrea-py, where Nodes have it",
+            metavar="IMAGE",
+            help="an image with sh, ls and modprobe; default: antrea-py, if a Node has it",
         )
         return leaf(spec, mode, _cluster, options=[image], output=None)
     options = [
-        click.Option(["-n", "--namespace"], default="kube-system", show_default=True, help="where Antrea is"),
-        click.Option(["--run"], default="", metavar="REGEX", help="only tests whose names match"),
-        click.Option(["--test-image"], default="", help="has python3; default: that of the agents"),
         click.Option(
-            [DELAY], default="2s", show_default=True, metavar="DURATION", help="until a policy works"
+            ["-n", "--namespace"],
+            default="kube-system",
+            show_default=True,
+            metavar="NAME",
+            help="the Namespace that Antrea runs in",
+        ),
+        click.Option(["--run"], default="", metavar="REGEX", help="run only the tests whose names match"),
+        click.Option(
+            ["--test-image"],
+            default="",
+            metavar="IMAGE",
+            help="an image with python3; default: the agents' image",
+        ),
+        click.Option(
+            [DELAY],
+            default="2s",
+            show_default=True,
+            metavar="DURATION",
+            help="how long to wait for a policy to take effect; at least 1s",
         ),
     ]
     return leaf(spec, mode, _installation, options=options, output=None)

@@ -19,8 +19,10 @@ PATH = "/endpoint"
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
-        click.Option(["-p", "--pod"], default="", help="the name of the Pod"),
-        click.Option(["-n", "--namespace"], default="", help="its Namespace; default: default"),
+        click.Option(["-p", "--pod"], default="", metavar="NAME", help="the Pod, if no argument names it"),
+        click.Option(
+            ["-n", "--namespace"], default="", metavar="NAME", help="the Pod's Namespace; default: `default`"
+        ),
     ]
     return leaf(spec, mode, run, options=options, argument="POD")
 

@@ -14,11 +14,18 @@ from antctl.mode import Mode
 from antctl.output import write
 from antctl.session import Session
 
-TEXT = """Print whether policies let a connection pass, which rules were asked, and which one decides
+TEXT = """Print whether policies allow a connection, which rules were evaluated, and which one decides
 
-SRC and DST are Pods, Deployments, Services, Nodes ([KIND/][NAMESPACE/]NAME), addresses or domain names;
-a machine outside of the cluster is externalnode/NAMESPACE/NAME, and a Pod of another cluster POD@CLUSTER.
-The port is a number or a name, with /udp, /sctp or /icmp behind it for another protocol than TCP.
+SRC and DST are [KIND/][NAMESPACE/]NAME, IP addresses or domain names. KIND is pod, deployment (one of its
+Pods), service (all of its endpoints), node, externalentity or externalnode. A name without a kind is a Pod,
+or else a Deployment, Service, Node or ExternalEntity. A Pod of another cluster is POD@CLUSTER.
+
+An address, such as `192.0.2.7` or `[fd00::7]:80`, is that of a Pod, a Node, a Service (ClusterIP, external IP
+or load balancer) or an external host.
+
+The port is a number or a name; append /udp, /sctp or /icmp for a protocol other than TCP. A Node's port is a
+NodePort, a hostPort or NodePortLocal port, or else a port of the Node itself.
+
 With --from, the answer comes from manifests and names the file and line of the deciding rule."""
 
 
@@ -26,12 +33,17 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
         connection.namespace_option(),
         peerclusters.option(),
-        click.Option(["--via"], default="", metavar="NODE", help="the Node that receives external traffic"),
+        click.Option(
+            ["--via"],
+            default="",
+            metavar="NODE",
+            help="the Node that receives an external client's connection; default: every Node that can",
+        ),
         click.Option(
             ["--from", "origin"],
             multiple=True,
             metavar="PATH",
-            help="manifests in the place of the cluster; -: stdin",
+            help="read these manifests instead of the cluster; `-` is stdin",
             callback=lambda _context, _option, paths: shlex.join(paths),  # `leaf` passes flags as text
         ),
     ]

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import FORMATS, leaf
+from antctl.cli import FORMATS, leaf, output_option
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -25,7 +25,7 @@ TITLES = {
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     # Upstream's command has no -o; and it lets words stand behind it, which ``output=None`` keeps.
-    options = [click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS))]
+    options = [output_option(FORMATS)]
     if mode.letter == "R":
         options.append(
             click.Option(["--insecure"], is_flag=True, help="do not verify the controller's certificate")

@@ -17,20 +17,14 @@ if TYPE_CHECKING:
     from apis.flow.query import FlowQuery
 
 FORMATS = ("text", "json", "csv")
-TEXT = """Print who talked to whom, and what policies did about it
+TEXT = """Print recorded connections and their policy verdicts
 
-SRC and DST:PORT are written as for `antctl explain`. An END is [NAMESPACE/]POD (a * at the end matches any
-rest), workload/NAMESPACE/NAME, an address, a CIDR, or outside; for --to also service/NAMESPACE/NAME or a
-domain name such as '*.example.com'.
+SRC and DST:PORT are written as for `antctl explain`. An END is [NAMESPACE/]POD, a prefix such as
+`shop/web-*`, workload/NAMESPACE/NAME, an address or CIDR (also of an Egress), or `outside` (anything but a
+Pod). A Pod without a Namespace is in that of -n, or else in any. --to also takes service/NAMESPACE/NAME, or a
+domain name such as `*.example.com`.
 
-\b
-  antctl flows -f -n shop
-  antctl flows -n shop deploy/web svc/db:5432
-  antctl flows -l app=web --exclude dns --sum
-  antctl flows --would-drop --sum --since 1d
-  antctl flows --denied --policy shop/db --since 1h
-  antctl flows -n shop --to outside --top bytes
-  antctl flows -n shop --suggest-policy --audit"""
+Lists are separated by commas, and take up to 32 values."""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -76,31 +70,93 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             asking.show(session, query, output or "text", follow, would_drop)
 
     params: list[click.Parameter] = [
-        click.Option(["-f", "--follow"], is_flag=True, help="go on with flows as they come"),
-        click.Option(["-n", "--namespace"], metavar="NAME", help="of either end"),
-        click.Option(["-A", "--all-namespaces"], is_flag=True, help="the default, if you may"),
-        click.Option(["--from", "source"], metavar="END", help="who opened the connection"),
-        click.Option(["--to", "destination"], metavar="END", help="to whom"),
-        click.Option(["--port"], multiple=True, metavar="PORT", help="such as 80, 8000-8080 or 53/udp"),
-        click.Option(["--protocol"], multiple=True, metavar="NAME", help="tcp, udp, sctp, icmp or a number"),
+        click.Option(["-f", "--follow"], is_flag=True, help="keep printing new flows"),
         click.Option(
-            ["-l", "--selector", "--label", "labels"], multiple=True, metavar="LABELS", help="of either Pod"
+            ["-n", "--namespace"],
+            metavar="NAME",
+            help="only flows from or to this Namespace; default: all, or the context's Namespace if you "
+            "may not read all",
         ),
-        click.Option(["--exclude"], multiple=True, metavar="WHAT", help="dns, a port, a protocol or an END"),
-        click.Option(["--would-drop"], is_flag=True, help="only what staged policies would drop"),
-        click.Option(["--sum", "summed"], is_flag=True, help="one line for repeated connections"),
-        click.Option(["--denied"], is_flag=True, help="only what policies stopped"),
-        click.Option(["--allowed"], is_flag=True, help="only what they did not stop"),
-        click.Option(["--policy"], metavar="[KIND:][NS/]NAME", help="what this policy decided"),
-        click.Option(["--egress"], metavar="NAME", help="what left through this Egress"),
-        click.Option(["--since"], default="0", metavar="DURATION", help="such as 10m; else all that is kept"),
-        click.Option(["--top"], metavar="WHAT", help="sums, by bytes, packets or connections"),
-        click.Option(["--limit"], type=int, metavar="N", help="at most so many: 100, up to 10000"),
-        click.Option(["--suggest-policy"], is_flag=True, help="NetworkPolicies that allow what was seen"),
-        click.Option(["--audit"], is_flag=True, help="suggest them staged: they drop nothing"),
+        click.Option(
+            ["-A", "--all-namespaces"],
+            is_flag=True,
+            help="read all Namespaces, and fail if that is forbidden",
+        ),
+        click.Option(["--from", "source"], metavar="END", help="only flows from this source"),
+        click.Option(["--to", "destination"], metavar="END", help="only flows to this destination"),
+        click.Option(
+            ["--port"],
+            multiple=True,
+            metavar="PORT",
+            help="only these ports of the destination or its Service, such as `80,8000-8080,53/udp`",
+        ),
+        click.Option(
+            ["--protocol"],
+            multiple=True,
+            metavar="NAME",
+            help="only these protocols: tcp, udp, sctp, icmp or a number",
+        ),
+        click.Option(
+            ["-l", "--selector", "--label", "labels"],
+            multiple=True,
+            metavar="LABELS",
+            help="only flows in which either Pod matched this label selector; needs the aggregator's "
+            "`recordContents.podLabels`",
+        ),
+        click.Option(
+            ["--exclude"],
+            multiple=True,
+            metavar="WHAT",
+            help="omit `dns` (port 53), a port, a protocol, or an END on either side",
+        ),
+        click.Option(
+            ["--would-drop"],
+            is_flag=True,
+            help="only flows that staged policies would drop, among 10,000 records or sums",
+        ),
+        click.Option(["--sum", "summed"], is_flag=True, help="print repeated connections as one line"),
+        click.Option(["--denied"], is_flag=True, help="only flows that policies denied"),
+        click.Option(
+            ["--allowed"], is_flag=True, help="only flows that were not denied, including unconfirmed ones"
+        ),
+        click.Option(
+            ["--policy"],
+            metavar="[KIND:][NS/]NAME",
+            help="only flows that this policy allowed or denied; write KIND as the output does",
+        ),
+        click.Option(["--egress"], metavar="NAME", help="only flows through this Egress"),
+        click.Option(
+            ["--since"],
+            default="0",
+            metavar="DURATION",
+            help="only records that the aggregator received within this time; 0 means all",
+        ),
+        click.Option(
+            ["--top"],
+            metavar="WHAT",
+            help="print sums, largest first, by `bytes`, `packets` or `connections`",
+        ),
+        click.Option(
+            ["--limit"], type=int, metavar="N", help="print the newest N records, at most 10000; default: 100"
+        ),
+        click.Option(
+            ["--suggest-policy"],
+            is_flag=True,
+            help="print NetworkPolicies that allow the Namespace's recorded flows",
+        ),
+        click.Option(["--audit"], is_flag=True, help="suggest staged policies, which drop nothing"),
         click.Option(["--fqdn"], is_flag=True, help="suggest domain names instead of addresses"),
-        click.Option(["--include-would-drop"], is_flag=True, help="also suggest what policies would drop"),
-        click.Option(["-o", "--output"], default="", metavar="FORMAT", help="|".join(FORMATS)),
+        click.Option(
+            ["--include-would-drop"],
+            is_flag=True,
+            help="also suggest rules for flows that existing policies would drop",
+        ),
+        click.Option(
+            ["-o", "--output"],
+            default="",
+            metavar="FORMAT",
+            help=f"output format: {', '.join(FORMATS)}; default: text",
+        ),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar="[SRC DST:PORT]"),
     ]

@@ -19,7 +19,9 @@ HEADER = ("FQDN", "ADDRESS", "EXPIRATION TIME")
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
-        click.Option(["-d", "--domain"], default="", help="only names like this; * stands for anything")
+        click.Option(
+            ["-d", "--domain"], default="", metavar="PATTERN", help="only matching names; `*` is a wildcard"
+        )
     ]
     return leaf(spec, mode, run, options=options)
 

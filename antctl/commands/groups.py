@@ -25,7 +25,12 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     addresses = spec.name == "addressgroup"
     plural = spec.aliases[0]
     options = [
-        click.Option(["--sort-by"], default="", metavar="JSONPATH", help="sort by this field (json, yaml)")
+        click.Option(
+            ["--sort-by"],
+            default="",
+            metavar="JSONPATH",
+            help="sort JSON and YAML output by this field; default: `.metadata.name`",
+        )
     ]
 
     def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

@@ -41,7 +41,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 @click.command()
-@click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; default: the installed one")
+@click.option("--image", default="", metavar="IMAGE", help="the antrea-py image; default: the installed one")
 @click.option("--flows", is_flag=True, help="turn on flow records and install the flow aggregator")
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
 @click.option(
@@ -56,11 +56,20 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 )
 @click.option("--platform", type=_PLATFORMS, help="use this platform's settings; default: detected")
 @click.option("--dry-run", is_flag=True, help="print one manifest for kubectl apply, and change nothing")
-@click.option("--skip-node-checks", is_flag=True, help="do not run a checking Pod on each Node")
+@click.option(
+    "--skip-node-checks",
+    is_flag=True,
+    help="run no Pod on the Nodes: check neither them nor the image, and detect no CNI "
+    "directories, datapath or kube-proxy",
+)
 @click.option("--skip-connectivity-check", is_flag=True, help="do not test the network with ordinary Pods")
 @click.option("--allow-version-mismatch", is_flag=True, help="allow a downgrade, or another version's image")
 @click.option("--take-ownership", is_flag=True, help="upgrade an installation that kustomize made")
-@click.option("--no-wait", is_flag=True, help="exit after applying the manifests")
+@click.option(
+    "--no-wait",
+    is_flag=True,
+    help="exit after applying the manifests, without the health check and the network test",
+)
 @click.option("--wait", default="10m", show_default=True, metavar="DURATION", help="time limit of each step")
 def _install(session: Session, platform: str | None, **options: Any) -> None:
     """Check the cluster, install antrea-py, wait until it is healthy, and test the Pod network.
@@ -74,22 +83,44 @@ def _install(session: Session, platform: str | None, **options: Any) -> None:
 
 
 @click.command()
-@click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; needed for the first run")
+@click.option("--image", default="", metavar="IMAGE", help="the antrea-py image; required for the first run")
 @click.option("--dry-run", is_flag=True, help="print the plan, and change nothing")
-@click.option("--nodes", multiple=True, metavar="NODE,...", help="move only these Nodes; repeatable")
+@click.option(
+    "--nodes", multiple=True, metavar="NODE,...", help="move or roll back only these Nodes; repeatable"
+)
 @click.option("--rollback", is_flag=True, help="go back to the previous plugin")
-@click.option("-y", "--yes", is_flag=True, help="confirm the losses that the plan lists")
+@click.option("-y", "--yes", is_flag=True, help="accept the losses that the plan lists without asking")
 @click.option(
     "--network-policies",
     type=click.Choice(["stage", "enforce"]),
     help="what to do with the NetworkPolicies that Flannel has ignored; default: ask",
 )
 @click.option(
-    "--daemon-set", multiple=True, metavar="NAMESPACE/NAME", help="of a plugin that is not recognized"
+    "--daemon-set",
+    multiple=True,
+    metavar="NAMESPACE/NAME",
+    help="the DaemonSet of a plugin that antctl does not recognize",
 )
-@click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
-@click.option("--cni-bin-dir", "cni_bin_dirs", multiple=True, metavar="DIR", help="default: detected")
-@click.option("--cni-conf-dir", default="", metavar="DIR", help="default: detected")
+@click.option(
+    "--set",
+    "assignments",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="change a setting, except when migrating from upstream Antrea; repeatable",
+)
+@click.option(
+    "--cni-bin-dir",
+    "cni_bin_dirs",
+    multiple=True,
+    metavar="DIR",
+    help="the Nodes' CNI plugin directory; default: detected",
+)
+@click.option(
+    "--cni-conf-dir",
+    default="",
+    metavar="DIR",
+    help="the Nodes' CNI configuration directory; default: detected",
+)
 @click.option("--skip-connectivity-check", is_flag=True, help="do not check the Nodes with real packets")
 @click.option("--wait", default="10m", show_default=True, metavar="DURATION", help="time limit of each step")
 def _migrate(
@@ -137,7 +168,14 @@ def _ask(question: str) -> str:
 
 @click.command()
 @click.option("--wait", default="0", metavar="DURATION", help="wait this long for everything to be healthy")
-@click.option("-o", "--output", "form", default="table", type=click.Choice(["table", "json", "yaml"]))
+@click.option(
+    "-o",
+    "--output",
+    "form",
+    default="table",
+    type=click.Choice(["table", "json", "yaml"]),
+    help="output format",
+)
 def _status(session: Session, wait: float, form: str) -> None:
     """Show whether controllers, agents, APIServices and policies are healthy, and what to do if not.
 
@@ -162,8 +200,19 @@ def _status(session: Session, wait: float, form: str) -> None:
 @click.option(
     "--image", default="", metavar="IMAGE", help="image that cleans up Nodes; default: the installed one"
 )
-@click.option("--cni-bin-dir", "cni_bin_dirs", multiple=True, metavar="DIR", help="default: as installed")
-@click.option("--cni-conf-dir", default="", metavar="DIR", help="default: as installed")
+@click.option(
+    "--cni-bin-dir",
+    "cni_bin_dirs",
+    multiple=True,
+    metavar="DIR",
+    help="the Nodes' CNI plugin directory; default: as installed",
+)
+@click.option(
+    "--cni-conf-dir",
+    default="",
+    metavar="DIR",
+    help="the Nodes' CNI configuration directory; default: as installed",
+)
 @click.option("--wait", default="5m", show_default=True, metavar="DURATION", help="time limit of each step")
 def _uninstall(
     session: Session, yes: bool, delete_policies: bool, image: str, wait: float, **directories: Any

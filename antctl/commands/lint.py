@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import global_options, session_of
+from antctl.cli import global_options, output_option, session_of
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -36,15 +36,15 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             ["--from", "origin"],
             multiple=True,
             metavar="PATH",
-            help="manifests instead of the cluster; -: stdin",
+            help="read these manifests instead of the cluster; `-` is stdin",
         ),
         click.Option(
             ["-n", "--namespace"],
             default="",
             metavar="NAME",
-            help="report only on this Namespace; with --from: that of manifests without one",
+            help="report only on this Namespace; with --from, the Namespace of manifests without one",
         ),
-        click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
+        output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
     ]

@@ -18,7 +18,8 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         run,
         argument="level",
         output="yaml",
-        text="Show or set log verbosity level of ${component}",
+        text="Show or set the log verbosity of this Pod's component, until it restarts. The level is 0 "
+        "or higher; 4 is for debugging.",
     )
 
 

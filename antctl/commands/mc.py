@@ -18,12 +18,16 @@ from apis.multicluster import names
 
 _NO_NAMESPACE = "Namespace must be specified"
 _leader_namespace = click.option(
-    "-n", "--namespace", default="", metavar="NAME", help="the leader's Namespace"
+    "-n", "--namespace", default="", metavar="NAME", help="the leader's Namespace; required"
 )
-_cluster_set = click.option("--clusterset", default="", metavar="ID", help="the ClusterSet's name")
-_cluster_id = click.option("--clusterid", default="", metavar="ID", help="this cluster's ID")
+_cluster_set = click.option("--clusterset", default="", metavar="ID", help="the ClusterSet's name; required")
 _output = click.option(
-    "-o", "--output", "form", default="table", type=click.Choice(["table", "json", "yaml"])
+    "-o",
+    "--output",
+    "form",
+    default="table",
+    type=click.Choice(["table", "json", "yaml"]),
+    help="output format",
 )
 _name = click.argument("name", default="")
 
@@ -57,14 +61,29 @@ def _command_name() -> str:
 
 
 @click.command()
-@click.option("-n", "--namespace", default="", metavar="NAME", help="the controller's Namespace")
-@click.option("--image", default="", metavar="IMAGE", help="antrea-py's image; default: the installed one")
+@click.option("-n", "--namespace", default="", metavar="NAME", help="the controller's Namespace; required")
+@click.option("--image", default="", metavar="IMAGE", help="the antrea-py image; default: the installed one")
 @click.option("--set", "assignments", multiple=True, metavar="KEY=VALUE", help="change a setting; repeatable")
-@click.option("--antrea-version", default="", metavar="VERSION", help="must be this antctl's version")
-@click.option("-f", "--manifest-file", default="", metavar="FILE", help="apply this manifest instead")
+@click.option(
+    "--antrea-version",
+    default="",
+    metavar="VERSION",
+    help="the version to install, which must be antctl's own or `latest`",
+)
+@click.option(
+    "-f",
+    "--manifest-file",
+    default="",
+    metavar="FILE",
+    help="apply this manifest instead of the built-in one",
+)
 @click.option("--dry-run", is_flag=True, help="print the manifest, and change nothing")
 @click.option(
-    "--wait", default="5m", show_default=True, metavar="DURATION", help="time limit; 0: do not wait"
+    "--wait",
+    default="5m",
+    show_default=True,
+    metavar="DURATION",
+    help="how long to wait for the controller; 0 means do not wait",
 )
 def _deploy(kube: Kube, wait: str, **options: Any) -> None:
     _require(options["namespace"], _NO_NAMESPACE)
@@ -75,7 +94,7 @@ def _deploy(kube: Kube, wait: str, **options: Any) -> None:
 @click.command()
 @_leader_namespace
 @_cluster_set
-@_cluster_id
+@click.option("--clusterid", default="", metavar="ID", help="this cluster's ID; required")
 @click.option("-j", "--join-config-file", default="", metavar="FILE", help="save the join parameters here")
 def _init(kube: Kube, namespace: str, clusterset: str, clusterid: str, join_config_file: str) -> None:
     _require(namespace, _NO_NAMESPACE)
@@ -86,16 +105,28 @@ def _init(kube: Kube, namespace: str, clusterset: str, clusterid: str, join_conf
 
 @click.command()
 @click.option(
-    "-f", "--config-file", default="", metavar="FILE", help="from antctl mc get joinconfig; -: stdin"
+    "-f",
+    "--config-file",
+    default="",
+    metavar="FILE",
+    help="the output of `antctl mc get joinconfig`; `-` is stdin",
 )
-@click.option("-n", "--namespace", default="", metavar="NAME", help="default: kube-system")
-@_cluster_set
-@_cluster_id
+@click.option(
+    "-n",
+    "--namespace",
+    default="",
+    metavar="NAME",
+    help="the member controller's Namespace; default: kube-system",
+)
+@click.option("--clusterset", default="", metavar="ID", help="the ClusterSet's name")
+@click.option("--clusterid", default="", metavar="ID", help="this cluster's ID")
 @click.option("--leader-clusterid", default="", metavar="ID", help="the leader's cluster ID")
 @click.option("--leader-namespace", default="", metavar="NAME", help="the leader's Namespace")
 @click.option("--leader-apiserver", default="", metavar="URL", help="the leader's Kubernetes API")
 @click.option("--token-secret-name", default="", metavar="NAME", help="an existing Secret with the token")
-@click.option("--token-secret-file", default="", metavar="FILE", help="the manifest of such a Secret")
+@click.option(
+    "--token-secret-file", default="", metavar="FILE", help="the manifest of a Secret with the token"
+)
 @click.option("--skip-checks", is_flag=True, help="do not contact the leader from this machine")
 @click.option("--wait", default="1m", show_default=True, metavar="DURATION", help="time limit for connecting")
 def _join(kube: Kube, config_file: str, skip_checks: bool, wait: str, **flags: str) -> None:
@@ -108,7 +139,14 @@ def _join(kube: Kube, config_file: str, skip_checks: bool, wait: str, **flags: s
 
 
 @click.command()
-@click.option("-n", "--namespace", default="kube-system", show_default=True, metavar="NAME")
+@click.option(
+    "-n",
+    "--namespace",
+    default="kube-system",
+    show_default=True,
+    metavar="NAME",
+    help="the member controller's Namespace",
+)
 @_cluster_set
 def _leave(kube: Kube, namespace: str, clusterset: str) -> None:
     _remove(kube, namespace, clusterset)
@@ -130,7 +168,7 @@ def _remove(kube: Kube, namespace: str, clusterset: str) -> None:
 @click.command()
 @_name
 @_leader_namespace
-@click.option("--cluster-id", default="", metavar="ID", help="the member's cluster ID")
+@click.option("--cluster-id", default="", metavar="ID", help="the member's cluster ID; required")
 @click.option("-o", "--output-file", default="", metavar="FILE", help="save the token's Secret here")
 def _create_token(kube: Kube, name: str, namespace: str, cluster_id: str, output_file: str) -> None:
     _require(namespace, _NO_NAMESPACE)
@@ -170,7 +208,13 @@ def _get_join_config(kube: Kube, namespace: str, member_token: str) -> None:
 
 
 @click.command()
-@click.option("-n", "--namespace", default="", metavar="NAME", help="default: all Namespaces")
+@click.option(
+    "-n",
+    "--namespace",
+    default="",
+    metavar="NAME",
+    help="the ClusterSet's Namespace; default: all Namespaces",
+)
 @click.option("--wait", default="0", metavar="DURATION", help="wait this long for everything to be healthy")
 @_output
 def _status(kube: Kube, namespace: str, wait: str, form: str) -> None:
@@ -200,7 +244,14 @@ _COMMANDS = {
 }
 _EXTRA_OPTIONS = {
     "membercluster": [
-        click.Option(["--leader-namespace"], default="", metavar="NAME", help="also lead a ClusterSet there")
+        click.Option(
+            ["--leader-namespace"],
+            default="",
+            metavar="NAME",
+            help="also act as the leader of a ClusterSet in this Namespace",
+        )
     ],
-    "resourceexport": [click.Option(["--cluster-id"], default="", metavar="ID", help="only this member's")],
+    "resourceexport": [
+        click.Option(["--cluster-id"], default="", metavar="ID", help="only this member's exports")
+    ],
 }

@@ -26,20 +26,34 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             ["--sort-by"],
             default="",
             metavar="JSONPATH",
-            help="sort by this field; effectivePriority: in the order in which policies are enforced",
+            help="sort by this field, or by `effectivePriority` for the order of enforcement; default: "
+            "`.sourceRef.name`",
         ),
-        click.Option(["-n", "--namespace"], default="", help="only policies of this Namespace"),
+        click.Option(
+            ["-n", "--namespace"], default="", metavar="NAME", help="only policies of this Namespace"
+        ),
         all_namespaces_option(),
     ]
     if mode.letter == "A":
         options += [
-            click.Option(["-S", "--source"], default="", help="the name of the policy as its user wrote it"),
             click.Option(
-                ["-p", "--pod"], default="", metavar="NAMESPACE/POD", help="only those applied to it"
+                ["-S", "--source"],
+                default="",
+                metavar="NAME",
+                help="only policies whose original resource has this name",
             ),
-            click.Option(["-T", "--type"], default="", help="|".join(TYPES)),
+            click.Option(
+                ["-p", "--pod"],
+                default="",
+                metavar="NAMESPACE/POD",
+                help="only policies that apply to this Pod",
+            ),
+            click.Option(
+                ["-T", "--type"], default="", metavar="TYPE", help=f"only this type: {', '.join(TYPES)}"
+            ),
         ]
-    return leaf(spec, mode, run, options=options, argument="name")
+    text = f"{spec.help}. The argument is a policy's internal name, from the column NAME."
+    return leaf(spec, mode, run, options=options, argument="name", text=text)
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

@@ -23,8 +23,10 @@ ISOLATION = 2**31 - 1  # the index of no rule: the policy isolates the Pod, and 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
-        click.Option(["-S", "--source"], default="", metavar="[NAMESPACE/]POD", help="who sends"),
-        click.Option(["-D", "--destination"], default="", metavar="[NAMESPACE/]POD", help="who receives"),
+        click.Option(["-S", "--source"], default="", metavar="[NAMESPACE/]POD", help="the source Pod"),
+        click.Option(
+            ["-D", "--destination"], default="", metavar="[NAMESPACE/]POD", help="the destination Pod"
+        ),
         connection.namespace_option(),
     ]
     return leaf(spec, mode, run, options=options, argument="SRC DST")

@@ -18,7 +18,9 @@ HEADER = ("TYPE", "NAMESPACE", "NAME", "RULE", "SESSIONS", "PACKETS", "BYTES")
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    namespace = click.Option(["-n", "--namespace"], default="", help="only the policies of this Namespace")
+    namespace = click.Option(
+        ["-n", "--namespace"], default="", metavar="NAME", help="only the policies of this Namespace"
+    )
     return leaf(spec, mode, run, options=[] if mode.in_pod else [namespace, all_namespaces_option()])
 
 

@@ -18,15 +18,35 @@ from antctl.session import Session
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
-        click.Option(["-n", "--namespace"], default="", help="the Namespace of the Pod, Service or policy"),
-        click.Option(["-p", "--pod"], default="", help="the flows of a Pod of this node"),
-        click.Option(["-S", "--service"], default="", help="the flows and groups of a Service"),
-        click.Option(["-N", "--networkpolicy"], default="", help="the flows of a policy"),
-        click.Option(["--type"], default="", help="the type of the policy: " + "|".join(TYPES)),
-        click.Option(["--rule"], default="", help="with -N: only the flows of this rule"),
-        click.Option(["-T", "--table"], default="", help="tables by name or number, separated by commas"),
-        click.Option(["--table-names-only"], is_flag=True, help="only the names of the tables"),
-        click.Option(["-G", "--groups"], default="", help="groups by id, separated by commas, or all"),
+        click.Option(
+            ["-n", "--namespace"],
+            default="",
+            metavar="NAME",
+            help="the Namespace of the Pod, Service or policy",
+        ),
+        click.Option(["-p", "--pod"], default="", metavar="NAME", help="only the flows of this local Pod"),
+        click.Option(
+            ["-S", "--service"], default="", metavar="NAME", help="only the flows and groups of this Service"
+        ),
+        click.Option(
+            ["-N", "--networkpolicy"], default="", metavar="NAME", help="only the flows of this policy"
+        ),
+        click.Option(
+            ["--type"], default="", metavar="TYPE", help="with -N, the policy's type: " + ", ".join(TYPES)
+        ),
+        click.Option(
+            ["--rule"],
+            default="",
+            metavar="RULE",
+            help="with -N, only the flows of this rule: a name, or a position such as `ingress[0]`",
+        ),
+        click.Option(
+            ["-T", "--table"], default="", metavar="TABLE,...", help="only these tables, by name or number"
+        ),
+        click.Option(["--table-names-only"], is_flag=True, help="print only the names of the tables"),
+        click.Option(
+            ["-G", "--groups"], default="", metavar="ID,...", help="print these OpenFlow groups, or `all`"
+        ),
     ]
     return leaf(spec, mode, run, options=options)
 

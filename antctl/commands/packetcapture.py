@@ -34,21 +34,39 @@ def build(command: Spec, mode: Mode) -> click.Command:
     options = [
         option("-S --source", "PEER", "NAMESPACE/POD, POD or an IP address; default: any"),
         option("-D --destination", "PEER", "NAMESPACE/POD, POD or an IP address; default: any"),
-        option("-f --flow", "FIELDS", "header filter, such as tcp,tcp_dst=80,tcp_flags=+syn-ack or ipv6"),
+        option(
+            "-f --flow",
+            "FIELDS",
+            "header filter, such as `tcp,tcp_dst=80,tcp_flags=+syn-ack`. It takes ipv6, tcp, udp, "
+            "icmp and icmpv6, and values for tcp_src, tcp_dst, tcp_flags, udp_src, udp_dst, "
+            "icmp_type, icmp_code, icmpv6_type and icmpv6_code",
+        ),
         option("-d --direction", "NAME", "SourceToDestination (default), DestinationToSource or Both"),
-        option("-p --capture-point", "NAME", "Source, Destination or Both; default: the first that is a Pod"),
+        option(
+            "-p --capture-point",
+            "NAME",
+            "where to capture: Source, Destination or Both; default: the first that is a Pod",
+        ),
         click.Option(
             ["-n", "--number"],
             multiple=True,
             callback=lambda _context, _option, values: " ".join(values),
             metavar="N",
-            help="packets to capture (default 1); a name after -n is the Namespace, and -n may be repeated",
+            help="how many packets to capture (default 1), or a Namespace; repeatable, to give both",
         ),
         option("--namespace", "NAME", "the Namespace of names without one; default: that of the context"),
-        option("-o --output-dir", "PATH", "a directory (default .), FILE.pcapng, or - to stream to stdout"),
+        option(
+            "-o --output-dir",
+            "PATH",
+            "a directory (default `.`), a new FILE.pcapng, or `-` to stream to stdout",
+        ),
         click.Option(["--nowait"], is_flag=True, help="create the PacketCapture and return at once"),
     ]
-    text = f"{command.help} in a pcapng file, for at most {TIMEOUT}s or the time of -t.\n\n{connection.HELP}"
+    text = (
+        f"{command.help} in a pcapng file\n\n{connection.HELP} At least one of SRC and DST must be a Pod. "
+        f"A Service as DST means its ClusterIP.\n\nThe capture times out after {TIMEOUT}s; "
+        f"-t sets up to {MAX_TIMEOUT}s."
+    )
     return leaf(command, mode, run, options=options, argument=connection.ARGUMENTS, output=None, text=text)
 
 

@@ -18,7 +18,9 @@ SHORT_ID = 12  # longer container ids are cut, to one character less than this
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    options = [click.Option(["-n", "--namespace"], default="", help="only Pods of this Namespace")]
+    options = [
+        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="only Pods of this Namespace")
+    ]
     return leaf(spec, mode, run, options=[*options, all_namespaces_option()], argument="name")
 
 

@@ -15,7 +15,9 @@ COLUMNS = {"NAMESPACE": "podNamespace", "NAME": "name", "INBOUND": "inbound", "O
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    options = [click.Option(["-n", "--namespace"], default="", help="only Pods of this Namespace")]
+    options = [
+        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="only Pods of this Namespace")
+    ]
     return leaf(spec, mode, run, options=options, argument="name")
 
 

@@ -27,10 +27,12 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         )
 
     options = [
-        click.Option(["--controller"], is_flag=True, help="the API of antrea-controller (the default)"),
-        option("--agent-node", metavar="NODE", help="the API of the agent on this Node"),
+        click.Option(["--controller"], is_flag=True, help="proxy to antrea-controller (the default)"),
+        option("--agent-node", metavar="NODE", help="proxy to the agent on this Node"),
         click.Option(["--insecure"], is_flag=True, help="do not verify the server's certificate"),
-        option("-p", "--port", default=PORT, metavar="PORT", help="listen here; 0: on a free port"),
+        option(
+            "-p", "--port", default=PORT, metavar="PORT", help="the port to listen on; 0 picks a free one"
+        ),
         option("--address", default="127.0.0.1", metavar="IP", help="the address to listen on"),
         option("-u", "--unix-socket", metavar="PATH", help="listen on a Unix socket instead"),
         option("--api-prefix", default="/", metavar="PATH", help="serve the API below this path"),
@@ -38,12 +40,28 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         option(
             "-P", "--www-prefix", default="/static/", metavar="PATH", help="serve the files below this path"
         ),
-        option("--accept-hosts", default=ACCEPT_HOSTS, metavar="REGEXES", help="hosts that are let through"),
-        option("--accept-paths", default=ACCEPT_PATHS, metavar="REGEXES", help="paths that are let through"),
-        option("--reject-paths", default=REJECT_PATHS, metavar="REGEXES", help="paths that are not"),
-        option("--reject-methods", default=REJECT_METHODS, metavar="REGEXES", help="methods that are not"),
-        click.Option(["--disable-filter"], is_flag=True, help="let every request through; dangerous"),
-        option("--keepalive", default="0", metavar="DURATION", help="TCP keep-alive of clients; 0: none"),
+        option(
+            "--accept-hosts",
+            default=ACCEPT_HOSTS,
+            metavar="REGEXES",
+            help="accept only hosts that match one of these comma-separated expressions",
+        ),
+        option("--accept-paths", default=ACCEPT_PATHS, metavar="REGEXES", help="accept only matching paths"),
+        option("--reject-paths", default=REJECT_PATHS, metavar="REGEXES", help="reject matching paths"),
+        option(
+            "--reject-methods", default=REJECT_METHODS, metavar="REGEXES", help="reject matching HTTP methods"
+        ),
+        click.Option(
+            ["--disable-filter"],
+            is_flag=True,
+            help="accept every request; dangerous, because any web page that you open can then use the proxy",
+        ),
+        option(
+            "--keepalive",
+            default="0",
+            metavar="DURATION",
+            help="TCP keep-alive period for clients; 0 turns it off",
+        ),
     ]
     return leaf(spec, mode, run, options=options, output=None)
 

@@ -23,7 +23,11 @@ COLUMNS = {
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    options = [click.Option(["-n", "--namespace"], default="", help="only Services of this Namespace")]
+    options = [
+        click.Option(
+            ["-n", "--namespace"], default="", metavar="NAME", help="only Services of this Namespace"
+        )
+    ]
     return leaf(spec, mode, run, options=[*options, all_namespaces_option()], argument="name")
 
 

@@ -23,12 +23,9 @@ from runtime.yamltext import YAMLError
 FILE = "flow-aggregator.conf"
 _KEYS = configkeys.keys(config.AggregatorConfig)
 _RELOADED = [key for key in _KEYS if key.partition(".")[0] not in config.READ_ONCE]
-_HELP = """Change settings of the running flow aggregator. The value null restores a default.
+_HELP = f"""Change settings of the running flow aggregator. The value null restores a default.
 
-\b
-Example:
-  antctl set flow-aggregator flowCollector.enable=true flowCollector.address=192.0.2.7:4739:tcp
-"""
+Keys: {", ".join(_RELOADED)}"""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -48,7 +45,6 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         callback=invoke,
         params=[*global_options(), click.Argument(["assignments"], nargs=-1, metavar="KEY=VALUE...")],
         help=_HELP,
-        epilog=f"Keys: {', '.join(_RELOADED)}",
         short_help=spec.help,
         context_settings={"help_option_names": ["-h", "--help"]},
     )

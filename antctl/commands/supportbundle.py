@@ -17,20 +17,42 @@ from antctl.lookup import in_lab
 from antctl.mode import Mode
 from antctl.session import Session
 
+_HELP = """Collect logs and state from the controller and all agents
+
+If you select Nodes, only their agents are included. NODE is a name or a pattern. In an Antrea Pod, the
+command collects only that component's bundle."""
+
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    since = click.Option(["--since"], default="", metavar="DURATION", help="only logs that are not older")
+    since = click.Option(
+        ["--since"], default="", metavar="DURATION", help="only logs newer than this; default: all"
+    )
     if mode.in_pod:
         return leaf(spec, mode, _in_the_pod, options=[since], output=None)
     options = [
         since,
-        click.Option(["-d", "--dir"], default="", help="where to; default ./support-bundles_TIME"),
-        click.Option(["--controller-only"], is_flag=True, help="do not ask for those of the agents"),
-        click.Option(["-l", "--label-selector"], default="", help="the agents of Nodes with these labels"),
-        click.Option(["-f", "--node-list-file"], default="", help="the agents of the Nodes in this file"),
+        click.Option(
+            ["-d", "--dir"],
+            default="",
+            metavar="DIR",
+            help="the output directory; default: ./support-bundles_TIME",
+        ),
+        click.Option(["--controller-only"], is_flag=True, help="collect only the controller's bundle"),
+        click.Option(
+            ["-l", "--label-selector"],
+            default="",
+            metavar="LABELS",
+            help="collect from the Nodes with these labels",
+        ),
+        click.Option(
+            ["-f", "--node-list-file"],
+            default="",
+            metavar="FILE",
+            help="collect from the Nodes in this file, one on each line",
+        ),
         click.Option(["--insecure"], is_flag=True, help="do not verify the certificates of agents"),
     ]
-    return leaf(spec, mode, _remote, options=options, output=None)
+    return leaf(spec, mode, _remote, options=options, argument="NODE...", output=None, text=_HELP)
 
 
 def _in_the_pod(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

@@ -26,25 +26,41 @@ LETTERS = "bcdfghjklmnpqrstvwxz2456789"  # of Kubernetes' random names
 def build(command: Spec, mode: Mode) -> click.Command:
     options = [
         click.Option(
-            ["-S", "--source"], default="", help="NAMESPACE/POD, or POD; of live traffic also an IP address"
+            ["-S", "--source"],
+            default="",
+            metavar="SRC",
+            help="the source: [NAMESPACE/]POD, or with -L also an IP address",
         ),
         click.Option(
             ["-D", "--destination"],
             default="",
-            help="NAMESPACE/NAME or NAME of a Pod or Service, or an IP address",
+            metavar="DST",
+            help="the destination: [NAMESPACE/]NAME of a Pod or else a Service, or an IP address",
         ),
-        click.Option(["-f", "--flow"], default="", help="more of the packet, such as tcp,tcp_dst=80 or ipv6"),
+        click.Option(
+            ["-f", "--flow"],
+            default="",
+            metavar="FIELDS",
+            help="packet headers, such as `tcp,tcp_dst=80`. It takes ipv6, tcp, udp and icmp (the default, "
+            "except for Services), and values for tcp_src, tcp_dst, tcp_flags, udp_src and udp_dst. "
+            "The default port is the Service's, or 80",
+        ),
         click.Option(
             ["-L", f"--{LIVE}"],
             is_flag=True,
-            help="trace the next new connection instead of a made-up packet",
+            help="trace the next new connection instead of an injected packet",
         ),
-        click.Option([f"--{DROPPED}"], is_flag=True, help="of live traffic, only what a policy drops"),
+        click.Option([f"--{DROPPED}"], is_flag=True, help="with -L, trace only a dropped packet"),
         connection.namespace_option(),
         peerclusters.option(),
-        click.Option(["--nowait"], is_flag=True, help="leave the Traceflow there, and do not wait for it"),
+        click.Option(
+            ["--nowait"], is_flag=True, help="create the Traceflow, leave it in the cluster and print nothing"
+        ),
     ]
-    text = f"{command.help}. It takes at most {TIMEOUT:.0f}s, or what -t says\n\n{connection.HELP}"
+    text = (
+        f"{command.help}\n\n{connection.HELP}\n\nThe trace times out after {TIMEOUT:.0f}s; -t sets up to 5m. "
+        "The default output is a drawing in a terminal, and YAML in a pipe."
+    )
     return leaf(
         command,
         mode,

@@ -20,13 +20,21 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(["-S", "--source"], default="", help=PEER.format("")),
         click.Option(["-D", "--destination"], default="", help=PEER.format(" or Service")),
         click.Option(
-            ["-p", "--port"], default="", help="where it enters: a Pod of this node, or an OVS port"
+            ["-p", "--port"], default="", metavar="PORT", help="the input port: a local Pod, or an OVS port"
         ),
-        click.Option(["-f", "--flow"], default="", help="more of the packet, such as tcp,tcp_dst=80"),
-        click.Option(["-F", "--addressFamily"], default="", help="4 or 6"),
+        click.Option(
+            ["-f", "--flow"], default="", metavar="FIELDS", help="packet headers, such as `tcp,tcp_dst=80`"
+        ),
+        click.Option(
+            ["-F", "--addressFamily"],
+            default="",
+            metavar="N",
+            help="the IP family, 4 or 6; default: detected",
+        ),
         connection.namespace_option(),
     ]
-    return leaf(spec, mode, run, options=options, argument=connection.ARGUMENTS, output="yaml")
+    text = f"{spec.help}, without sending it. The output is always text.\n\n{connection.HELP}"
+    return leaf(spec, mode, run, options=options, argument=connection.ARGUMENTS, output="yaml", text=text)
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

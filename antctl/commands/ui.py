@@ -26,15 +26,15 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             ["-p", "--port"],
             default="",
             metavar="PORT",
-            help=f"of 127.0.0.1; 0: a free one. Default: {USUAL_PORT} if it is free",
+            help=f"the port on 127.0.0.1, or 0 for any free one; default: {USUAL_PORT} if it is free",
         ),
         click.Option(
             ["-n", "--namespace"],
             default="",
             metavar="NS[,NS]",
-            help="where to look if you may not list all Namespaces. Default: that of the kubeconfig",
+            help="the Namespaces to show if you may not list all; default: that of the kubeconfig's context",
         ),
-        click.Option(["--no-browser"], is_flag=True, help="only print the address"),
+        click.Option(["--no-browser"], is_flag=True, help="print the URL without opening a browser"),
     ]
     return leaf(spec, mode, run, options=options, output=None)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import global_options, session_of
+from antctl.cli import global_options, output_option, session_of
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -16,7 +16,8 @@ from antctl.session import Session
 FORMATS = ("table", "json", "yaml", "junit")
 TEXT = """Check that policies allow and deny the expected connections
 
-The exit status is 0 if all expectations hold, 2 if one fails, and 1 if the answer is not known. An example:
+The exit status is 0 if all expectations hold, 2 if one fails, and 1 if the answer is not known.
+A file of expectations looks like this:
 
 \b
   expect:
@@ -34,12 +35,25 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         raise click.exceptions.Exit(run(session, **values))
 
     params: list[click.Parameter] = [
-        click.Option(["-f", "--filename"], multiple=True, metavar="FILE", help="expectations; -: stdin"),
         click.Option(
-            ["--from", "origin"], multiple=True, metavar="PATH", help="manifests to use instead of a cluster"
+            ["-f", "--filename"],
+            multiple=True,
+            metavar="FILE",
+            help="a file of expectations, or `-` for stdin; required",
         ),
-        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="default: the kubeconfig's"),
-        click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
+        click.Option(
+            ["--from", "origin"],
+            multiple=True,
+            metavar="PATH",
+            help="read these manifests instead of the cluster",
+        ),
+        click.Option(
+            ["-n", "--namespace"],
+            default="",
+            metavar="NAME",
+            help="the Namespace of names without one; default: that of the kubeconfig's context",
+        ),
+        output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
     ]

@@ -23,7 +23,13 @@ _KEYS = {
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
-    return leaf(spec, mode, run, output="yaml", text="Print the version of antctl and of ${component}")
+    return leaf(
+        spec,
+        mode,
+        run,
+        output="yaml",
+        text="Print the version of antctl and of the controller, or in a Pod, of its component",
+    )
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:

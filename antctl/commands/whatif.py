@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from antctl.cli import FORMATS, global_options, session_of
+from antctl.cli import FORMATS, global_options, output_option, session_of
 from antctl.commands import Spec
 from antctl.errors import CommandError
 from antctl.mode import Mode
@@ -39,25 +39,55 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
     params: list[click.Parameter] = [
         click.Option(
-            ["-f", "--filename"], multiple=True, metavar="PATH", help="manifests to apply; -: stdin"
+            ["-f", "--filename"],
+            multiple=True,
+            metavar="PATH",
+            help="manifests to apply: a file, a folder, or `-` for stdin",
         ),
-        click.Option(["--delete"], multiple=True, metavar="KIND/[NS/]NAME", help="an object that goes"),
-        click.Option(["--enforce"], multiple=True, metavar="KIND/[NS/]NAME", help="a staged policy, or: all"),
+        click.Option(
+            ["--delete"],
+            multiple=True,
+            metavar="KIND/[NS/]NAME",
+            help="an object to delete; KIND is networkpolicy, acnp, annp, cnp, anp, namespace or another "
+            "kind",
+        ),
+        click.Option(
+            ["--enforce"],
+            multiple=True,
+            metavar="KIND/[NS/]NAME",
+            help="a staged policy to enforce, or `all`",
+        ),
         click.Option(
             ["--label"],
             multiple=True,
             nargs=2,
             metavar="POD KEY=VALUE",
-            help="a label; KEY- removes it",
+            help="a label to set on a Pod; `KEY-` removes it",
         ),
         click.Option(
-            ["--from", "origin"], multiple=True, metavar="PATH", help="manifests in the place of the cluster"
+            ["--from", "origin"],
+            multiple=True,
+            metavar="PATH",
+            help="use these manifests instead of the cluster, as if kubectl had applied them",
         ),
-        click.Option(["-n", "--namespace"], default="", metavar="NAME", help="default: the kubeconfig's"),
-        click.Option(["--replace"], is_flag=True, help="replace stored objects; do not merge"),
+        click.Option(
+            ["-n", "--namespace"],
+            default="",
+            metavar="NAME",
+            help="the Namespace of names without one; default: that of the kubeconfig's context",
+        ),
+        click.Option(
+            ["--replace"],
+            is_flag=True,
+            help="replace stored objects instead of merging, like `kubectl replace`",
+        ),
         click.Option(["--prune"], is_flag=True, help="delete objects of --from that -f lacks"),
-        click.Option(["--pods-only"], is_flag=True, help="only TCP, UDP and SCTP between known Pods"),
-        click.Option(["-o", "--output"], default="table", metavar="FORMAT", help="|".join(FORMATS)),
+        click.Option(
+            ["--pods-only"],
+            is_flag=True,
+            help="report only TCP, UDP and SCTP between known Pods; a note counts the other changes",
+        ),
+        output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
     ]

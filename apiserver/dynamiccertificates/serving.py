@@ -40,10 +40,9 @@ from runtime.workqueue import ReconcileLoop
 
 logger = log.get("controller.certificates")
 
-_EXPIRATION = metrics.Gauge(
+_EXPIRATION = metrics.gauge(
     "antrea_controller_certificate_expiration_seconds",
-    "When the serving certificate expires, in seconds since 1970.",
-    registry=metrics.REGISTRY,
+    "When the serving certificate expires, as a Unix timestamp.",
 )
 
 CHECK_SECONDS = 600.0

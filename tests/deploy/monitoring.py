@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import re
 
 import yaml
+from prometheus_client.parser import text_string_to_metric_families
 
 from tests.deploy.image import ROOT
+from tests.docs.pages import DOCS
 
 RULES_FILE = ROOT / "deploy/monitoring/alerts.yaml"
 RULES = {rule["alert"]: rule for rule in yaml.safe_load(RULES_FILE.read_text())["groups"][0]["rules"]}
@@ -35,5 +38,26 @@ def used_metrics(source: str) -> set[str]:
 
 
 def missing_metrics(source: str, exposition: str) -> set[str]:
-    """Return the source's used metrics that have no sample in a response from /metrics."""
-    return used_metrics(source) - set(re.findall(r"(?m)^\w+", exposition))
+    """Return the used metrics that a response from /metrics lacks, and those that the reference lacks."""
+    return used_metrics(source) - set(re.findall(r"(?m)^\w+", exposition)) | undocumented_metrics(exposition)
+
+
+@functools.cache
+def documented_metrics() -> dict[str, tuple[str, set[str]]]:
+    """Return the type and the labels of each metric that the reference describes."""
+    entries = re.findall(
+        r"### (\w+)\n\n\*\*(\w+)\*\*(.*?)\. \w.+", (DOCS / "reference/metrics.md").read_text()
+    )
+    return {name: (kind.lower(), set(re.findall(r"`(\w+)`", labels))) for name, kind, labels in entries}
+
+
+def undocumented_metrics(exposition: str) -> set[str]:
+    """Return the exported metrics that the reference lacks, or gives another type or other labels."""
+    wrong = set()
+    for family in text_string_to_metric_families(exposition):
+        name = f"{family.name}_total" if family.type == "counter" else family.name
+        kind, labels = documented_metrics().get(name, ("", set()))
+        if kind != family.type or any(set(each.labels) - {"le"} != labels for each in family.samples):
+            wrong.add(name)
+    wrong.discard("greetings")  # tests/agent/greeting.py may have registered it in this process
+    return {name for name in wrong if not name.endswith("_created")}

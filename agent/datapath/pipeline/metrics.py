@@ -6,10 +6,14 @@ from agent.datapath.pipeline.results import CommitResult
 from runtime.metrics import milliseconds_histogram, unsuffixed_counter
 
 _PREFIX = "antrea_agent_ovs_flow_ops"
-_COUNT = unsuffixed_counter(f"{_PREFIX}_count", "Flow operations that OVS applied.", "operation")
+_COUNT = unsuffixed_counter(
+    f"{_PREFIX}_count", "Flows changed in OVS. The operation is `add`, `modify` or `delete`.", "operation"
+)
 _ERRORS = unsuffixed_counter(f"{_PREFIX}_error_count", "Flow operations that failed.", "operation")
 _LATENCY = milliseconds_histogram(
-    f"{_PREFIX}_latency_milliseconds", "Duration of the bundles that contained the operation.", "operation"
+    f"{_PREFIX}_latency_milliseconds",
+    "Duration of the OpenFlow bundles that contained the operation.",
+    "operation",
 )
 
 

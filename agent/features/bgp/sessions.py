@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.features.bgp.bird import Bird, BirdError
@@ -15,7 +15,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.events import event
 from client.resources import GROUP_EVENTS
 from client.rest import RestClient
-from runtime import log
+from runtime import log, metrics
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, WorkQueue
 
@@ -24,6 +24,13 @@ logger = log.get(__name__)
 POLL = 0.5  # seconds; shorter than BIRD's delay before it reconnects
 ESTABLISHED, IDLE, UNKNOWN = "Established", "Idle", "Unknown"
 _STATES = (IDLE, "Connect", "Active", "OpenSent", "OpenConfirm", ESTABLISHED)
+
+_UP = metrics.define(
+    "gauge", "antrea_agent_bgp_session_up", "1 if the BGP session is established, otherwise 0.", "peer", "asn"
+)
+_DOWNS = metrics.define(
+    "counter", "antrea_agent_bgp_session_down_total", "Times that the BGP session went down.", "peer", "asn"
+)
 
 
 class SessionMonitor(Collector):
@@ -97,15 +104,7 @@ class SessionMonitor(Collector):
             del self._unsent[key]
 
     def collect(self) -> Iterator[Metric]:
-        labels = ["peer", "asn"]
-        up = GaugeMetricFamily(
-            "antrea_agent_bgp_session_up", "Whether the BGP session is established.", labels=labels
-        )
-        downs = CounterMetricFamily(
-            "antrea_agent_bgp_session_down_total", "Times that the BGP session went down.", labels=labels
-        )
-        for session in peering.sessions.values() if (peering := self._peering) else ():
-            values = [session.endpoint, str(session.peer.asn)]
-            up.add_metric(values, int(self.state(session) == ESTABLISHED))
-            downs.add_metric(values, self._downs[session.name])
-        yield from (up, downs)
+        sessions = self._peering.sessions.values() if self._peering else ()
+        labeled = [((each.endpoint, str(each.peer.asn)), each) for each in sessions]
+        yield _UP.samples((labels, int(self.state(each) == ESTABLISHED)) for labels, each in labeled)
+        yield _DOWNS.samples((labels, self._downs[each.name]) for labels, each in labeled)

@@ -5,16 +5,33 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from apis.antrea.agentinfos import AgentCondition
-from runtime import log
+from runtime import log, metrics
 
 logger = log.get(__name__)
 
 CONDITION = AgentCondition.ENCRYPTED
 NAMED = 10  # nodes in one sentence, and sentences in one message; the metrics have all
+
+_PEER_UP = metrics.define(
+    "gauge",
+    "antrea_agent_encryption_peer_up",
+    "1 if session keys with the peer Node are established, otherwise 0 with a reason. The mode is `ipsec` "
+    "or `wireguard`.",
+    "mode",
+    "node",
+    "reason",
+)
+_DROPPED = metrics.define(
+    "counter",
+    "antrea_agent_encryption_dropped_packets_total",
+    "Packets dropped because they would have traveled between Nodes unencrypted, read every 10 seconds. "
+    "The reason is `no_key`, `unencrypted_in`, `unencrypted_out` or `unknown_node`.",
+    "reason",
+)
 
 
 class Problem(NamedTuple):
@@ -73,22 +90,11 @@ class Status(Collector):
         return {"type": CONDITION, "status": status, "reason": reason, "message": message}
 
     def collect(self) -> Iterable[Metric]:
-        peers = GaugeMetricFamily(
-            "antrea_agent_encryption_peer_up",
-            "Whether keys have been agreed on with each other Node.",
-            labels=("mode", "node", "reason"),
+        yield _PEER_UP.samples(
+            ((self._mode.lower(), name, problem.reason if problem else ""), problem is None)
+            for name, problem in (self._peers or {}).items()
         )
-        for name, problem in (self._peers or {}).items():
-            peers.add_metric((self._mode.lower(), name, problem.reason if problem else ""), problem is None)
-        yield peers
-        dropped = CounterMetricFamily(
-            "antrea_agent_encryption_dropped_packets",
-            "Packets that were dropped because they would have been readable between Nodes.",
-            labels=("reason",),
-        )
-        for reason, packets in self.dropped.items():
-            dropped.add_metric((reason,), packets)
-        yield dropped
+        yield _DROPPED.samples(self.dropped.items())
 
     def describe(self) -> Iterable[Metric]:
         return ()

@@ -7,7 +7,7 @@ import enum
 import time
 
 from runtime import log
-from runtime.metrics import REGISTRY, Counter, Gauge, Histogram
+from runtime.metrics import Counter, Gauge, counter, gauge, histogram
 
 logger = log.get(__name__)
 
@@ -15,26 +15,42 @@ COMPLAIN = 60.0  # minimum seconds between log messages about one kind of loss
 
 
 def _gauge(name: str, text: str, *labels: str) -> Gauge:
-    return Gauge(f"antrea_agent_{name}", text, labels, registry=REGISTRY)
+    return gauge(f"antrea_agent_{name}", text, *labels)
 
 
 def _counter(name: str, text: str, label: str) -> Counter:
-    return Counter(f"antrea_agent_{name}", text, [label], registry=REGISTRY)
+    return counter(f"antrea_agent_{name}", text, label)
 
 
-TOTAL = _gauge("conntrack_total_connection_count", "Entries of the datapath's conntrack table.")
-OURS = _gauge("conntrack_antrea_connection_count", "Conntrack entries in Antrea's zones.")
-MAXIMUM = _gauge("conntrack_max_connection_count", "Maximum size of the conntrack table.")
-DENIED = _gauge("denied_connection_count", "Connections that policies have stopped in the last minute.")
-RECONNECTIONS = _gauge("flow_collector_reconnection_count", "How often a collector was connected again.")
-CONNECTED = _gauge("flow_collector_connected", "Whether the collector takes records.", "destination")
-SENT = _counter("flow_records_sent", "Records that were sent.", "destination")
-DROPPED = _counter("flow_export_dropped", "Records, packets and HTTP requests not exported.", "reason")
-POLL = Histogram(
+TOTAL = _gauge("conntrack_total_connection_count", "All conntrack entries, as polled by the flow exporter.")
+OURS = _gauge(
+    "conntrack_antrea_connection_count",
+    "Conntrack entries in Antrea's zones, as polled by the flow exporter.",
+)
+MAXIMUM = _gauge(
+    "conntrack_max_connection_count", "Maximum size of the conntrack table, as polled by the flow exporter."
+)
+DENIED = _gauge(
+    "denied_connection_count",
+    "Connections that policies denied in the last minute, as seen by the flow exporter.",
+)
+RECONNECTIONS = _gauge("flow_collector_reconnection_count", "Reconnections to flow collectors. Cumulative.")
+CONNECTED = _gauge(
+    "flow_collector_connected",
+    "1 while the flow collector is connected, otherwise 0. The agent's log gives the reason.",
+    "destination",
+)
+SENT = _counter("flow_records_sent", "Flow records sent to the collector.", "destination")
+DROPPED = _counter(
+    "flow_export_dropped",
+    "Flow records, packets and HTTP requests that were not exported. The reason is `backlog`, `send`, "
+    "`deleted`, `denied`, `http` or `mirror`.",
+    "reason",
+)
+POLL = histogram(
     "antrea_agent_conntrack_poll_cycle_duration_seconds",
-    "How long a poll of conntrack takes.",
+    "Duration of the flow exporter's polls of conntrack.",
     buckets=(0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
-    registry=REGISTRY,
 )
 
 

@@ -22,11 +22,10 @@ from runtime.workqueue import WorkQueue
 logger = log.get(__name__)
 
 WARNING_INTERVAL = 60.0  # seconds between equal warnings about a Pod
-REJECTED = metrics.Counter(
+REJECTED = metrics.counter(
     "antrea_agent_igmp_rejected_total",
     "IGMP messages from Pods that were malformed, and joins that exceeded a limit.",
-    ["reason"],
-    registry=metrics.REGISTRY,
+    "reason",
 )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.core.interfaces import InterfaceStore
@@ -32,6 +32,67 @@ METER_NAMES = {
     DNS_COPY_METER: "PacketInMeterDomainNames",
 }
 
+_CONNECTED = metrics.define(
+    "gauge",
+    "antrea_agent_controller_connected",
+    "1 while the agent watches the controller's policies, otherwise 0.",
+)
+_PODS = metrics.define(
+    "gauge", "antrea_agent_local_pod_count", "Pods that the agent has attached on this Node."
+)
+_POLICIES = metrics.define("gauge", "antrea_agent_networkpolicy_count", "Policies that apply on this Node.")
+_INGRESS_RULES = metrics.define(
+    "gauge", "antrea_agent_ingress_networkpolicy_rule_count", "Ingress rules that apply on this Node."
+)
+_EGRESS_RULES = metrics.define(
+    "gauge", "antrea_agent_egress_networkpolicy_rule_count", "Egress rules that apply on this Node."
+)
+_ALL_FLOWS = metrics.define("gauge", "antrea_agent_ovs_total_flow_count", "Flows in all OVS tables.")
+_FLOWS = metrics.define(
+    "gauge", "antrea_agent_ovs_flow_count", "Flows in each OVS table.", "table_id", "table_name"
+)
+_ROUNDS = metrics.define("counter", "antrea_agent_policy_rounds_total", "Rounds of policy reconciliation.")
+_REPORTS = metrics.define(
+    "counter", "antrea_agent_policy_reports_total", "Policy statuses reported to the controller."
+)
+_UNCONFIRMED = metrics.define(
+    "counter",
+    "antrea_agent_unconfirmed_pods_total",
+    "Pods attached with the policies stored on disk, because no controller was connected.",
+)
+_RECEIVED = metrics.define(
+    "counter",
+    "antrea_agent_packet_ins_received_total",
+    "Packet-ins received from OVS. The category is their purpose, such as `policy` or `dns`.",
+    "category",
+)
+_DROPPED = metrics.define(
+    "counter",
+    "antrea_agent_packet_ins_dropped_total",
+    "Packet-ins that the agent dropped due to overload.",
+    "category",
+)
+_MALFORMED = metrics.define(
+    "counter", "antrea_agent_packet_ins_malformed_total", "Packet-ins that could not be parsed."
+)
+_LOST_LINES = metrics.define(
+    "counter", "antrea_agent_audit_log_lost_lines_total", "Audit log lines that could not be written."
+)
+_NAMES = metrics.define("gauge", "antrea_agent_fqdn_cache_size", "Domain names in the cache for FQDN rules.")
+# Upstream's names have no _total, which the exposition gives to every counter.
+_EVICTIONS = metrics.define(
+    "gauge",
+    "antrea_agent_fqdn_cache_eviction_count",
+    "Domain names evicted from the cache. The reason is `selector_limit` or `total_limit`. Cumulative.",
+    "reason",
+)
+_METER_DROPS = metrics.define(
+    "gauge",
+    "antrea_agent_ovs_meter_packet_dropped_count",
+    "Packet-ins dropped by the rate limit of an OVS meter, such as `PacketInMeterNetworkPolicy`. Cumulative.",
+    "meter_id",
+)
+
 
 class AgentCollector(Collector):
     """A Prometheus collector that reads the components' own counters at scrape time."""
@@ -50,90 +111,33 @@ class AgentCollector(Collector):
 
     def collect(self) -> Iterable[Metric]:
         policies = self._policies
-        yield _gauge("antrea_agent_controller_connected", "1 while policies are watched.", policies.connected)
-        yield _gauge("antrea_agent_local_pod_count", "Pods on this node.", len(self._interfaces))
-        yield _gauge(
-            "antrea_agent_networkpolicy_count", "Policies on this node.", len(policies.cache.policies)
-        )
-        for direction, name in ((Direction.INGRESS, "ingress"), (Direction.EGRESS, "egress")):
-            yield _gauge(
-                f"antrea_agent_{name}_networkpolicy_rule_count",
-                f"Rules of direction {name} on this node.",
-                policies.rule_count(direction),
-            )
+        yield _CONNECTED.sample(policies.connected)
+        yield _PODS.sample(len(self._interfaces))
+        yield _POLICIES.sample(len(policies.cache.policies))
+        yield _INGRESS_RULES.sample(policies.rule_count(Direction.INGRESS))
+        yield _EGRESS_RULES.sample(policies.rule_count(Direction.EGRESS))
         counts = self._programmer.table_counts()
-        numbers = {name: number for number, name in self._programmer.layout.names.items()}
-        yield _gauge("antrea_agent_ovs_total_flow_count", "Flows in all tables.", sum(counts.values()))
-        family = GaugeMetricFamily(
-            "antrea_agent_ovs_flow_count", "Flows by table.", labels=("table_id", "table_name")
-        )
-        for table, count in counts.items():
-            family.add_metric((str(numbers.get(table, "")), table), count)
-        yield family
-        yield _counter("antrea_agent_policy_rounds", "Rounds of policy reconciliation.", policies.rounds)
-        yield _counter(
-            "antrea_agent_policy_reports", "Statuses of policies reported.", policies.reporter.reported
-        )
-        yield _counter(
-            "antrea_agent_unconfirmed_pods",
-            "Pods attached with the policies on the disk, because no controller was connected.",
-            policies.readiness.unconfirmed,
-        )
+        numbers = {name: str(number) for number, name in self._programmer.layout.names.items()}
+        yield _ALL_FLOWS.sample(sum(counts.values()))
+        yield _FLOWS.samples(((numbers.get(table, ""), table), count) for table, count in counts.items())
+        yield _ROUNDS.sample(policies.rounds)
+        yield _REPORTS.sample(policies.reporter.reported)
+        yield _UNCONFIRMED.sample(policies.readiness.unconfirmed)
+        yield from self._packet_metrics()
 
-        yield from self._packet_figures()
-
-    def _packet_figures(self) -> Iterable[Metric]:
+    def _packet_metrics(self) -> Iterable[Metric]:
         packet_ins = self._packets.packet_ins
-        for name, text, counts in (
-            ("received", "Packet-ins received from Open vSwitch.", packet_ins.received),
-            ("dropped", "Packet-ins that the agent dropped due to overload.", packet_ins.dropped),
-        ):
-            family = CounterMetricFamily(f"antrea_agent_packet_ins_{name}", text, labels=("category",))
-            for category, count in counts.items():
-                family.add_metric((Category(category).name.lower(),), count)
-            yield family
-        yield _counter(
-            "antrea_agent_packet_ins_malformed", "Packets that could not be read.", packet_ins.malformed
-        )
-        yield _counter(
-            "antrea_agent_audit_log_lost_lines",
-            "Audit log lines that could not be written.",
-            self._packets.lost_lines,
-        )
-
-        yield _gauge(
-            "antrea_agent_fqdn_cache_size",
-            "Domain names that are tracked.",
-            len(self._policies.cache.namespace_names),
-        )
-        # Upstream's name has no _total, which the exposition gives to every counter.
-        evictions = GaugeMetricFamily(
-            "antrea_agent_fqdn_cache_eviction_count", "Evicted domain names.", labels=("reason",)
-        )
-        for reason, count in self._policies.names.evicted.items():
-            evictions.add_metric((reason,), count)
-        yield evictions
-        drops = GaugeMetricFamily(
-            "antrea_agent_ovs_meter_packet_dropped_count",
-            "Packet-ins dropped by Open vSwitch meters.",
-            labels=("meter_id",),
-        )
-        always = dict.fromkeys((POLICY_METER, TRACEFLOW_METER, DNS_METER), 0)
-        for meter, count in (always | self._packets.dropped_by_meters).items():
-            if meter in METER_NAMES:
-                drops.add_metric((METER_NAMES[meter],), count)
-        yield drops
+        for metric, counts in ((_RECEIVED, packet_ins.received), (_DROPPED, packet_ins.dropped)):
+            yield metric.samples((Category(each).name.lower(), count) for each, count in counts.items())
+        yield _MALFORMED.sample(packet_ins.malformed)
+        yield _LOST_LINES.sample(self._packets.lost_lines)
+        yield _NAMES.sample(len(self._policies.cache.namespace_names))
+        yield _EVICTIONS.samples(self._policies.names.evicted.items())
+        drops = dict.fromkeys((POLICY_METER, TRACEFLOW_METER, DNS_METER), 0) | self._packets.dropped_by_meters
+        yield _METER_DROPS.samples((METER_NAMES[each], drops[each]) for each in drops if each in METER_NAMES)
 
     def describe(self) -> Iterable[Metric]:
         return ()
-
-
-def _gauge(name: str, text: str, value: float) -> GaugeMetricFamily:
-    return GaugeMetricFamily(name, text, value=value)
-
-
-def _counter(name: str, text: str, value: float) -> CounterMetricFamily:
-    return CounterMetricFamily(name, text, value=value)
 
 
 def register(collector: AgentCollector) -> None:

@@ -32,6 +32,7 @@ from runtime.timeouts import wait_for
 logger = log.get("agent")
 
 PATIENCE = 5.0  # seconds for the Kubernetes API to list this node's pods
+_POOL_METRICS = PoolCollector("antrea_agent_pod_cidr", kind="Node's Pod CIDR")
 
 
 class BeforeTraffic:
@@ -63,7 +64,8 @@ class Pods(Feature):
             )
         ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs)
         if not node.traffic_mode.chained:
-            self.metric_collectors = [PoolCollector("antrea_agent_pod_cidr", ipam.usage)]
+            _POOL_METRICS.usage = ipam.usage
+            self.metric_collectors = [_POOL_METRICS]
         bridging, pools = agent.find(BridgingProvider), agent.find(IPAMPluginProvider)
         self._attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
             node=node,

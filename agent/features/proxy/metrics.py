@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.core.services.objects import Service
@@ -14,12 +14,34 @@ from agent.core.services.watches import ServiceWatches
 from agent.features.proxy.model import BalancedPort, PortKey
 from runtime import metrics
 
-SYNC_SECONDS = metrics.Histogram(
+SYNC_SECONDS = metrics.histogram(
     "antrea_proxy_sync_proxy_rules_duration_seconds",
     "Time taken to apply Service changes.",
-    ["ip_family"],
+    "ip_family",
     buckets=(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
-    registry=metrics.REGISTRY,
+)
+
+_SERVICES = metrics.define(
+    "gauge",
+    "antrea_proxy_total_services_installed",
+    "Service ports that AntreaProxy load-balances. The IP family is `v4` or `v6`.",
+    "ip_family",
+)
+_ENDPOINTS = metrics.define(
+    "gauge",
+    "antrea_proxy_total_endpoints_installed",
+    "Endpoints of the Service ports that AntreaProxy load-balances.",
+    "ip_family",
+)
+# Upstream's names have no _total, which the exposition gives to every counter.
+_SERVICE_UPDATES = metrics.define(
+    "gauge", "antrea_proxy_total_services_updates", "Service changes received. Cumulative.", "ip_family"
+)
+_ENDPOINT_UPDATES = metrics.define(
+    "gauge",
+    "antrea_proxy_total_endpoints_updates",
+    "EndpointSlice changes received. Cumulative.",
+    "ip_family",
 )
 
 
@@ -54,17 +76,13 @@ class ProxyCollector(Collector):
         for key, port in self._ports.items():
             services[key.version] += 1
             endpoints[key.version] += len(port.local or () if port.cluster is None else port.cluster)
-        # The last two are counters. Upstream's names have no _total, which the exposition gives to every one.
-        for name, text, counts in (
-            ("services_installed", "Ports of Services that are balanced.", services),
-            ("endpoints_installed", "Installed Service endpoints.", endpoints),
-            ("services_updates", "Changes of Services.", self._services),
-            ("endpoints_updates", "Changes of EndpointSlices.", self._endpoints),
+        for metric, counts in (
+            (_SERVICES, services),
+            (_ENDPOINTS, endpoints),
+            (_SERVICE_UPDATES, self._services),
+            (_ENDPOINT_UPDATES, self._endpoints),
         ):
-            gauge = GaugeMetricFamily(f"antrea_proxy_total_{name}", text, labels=("ip_family",))
-            for version in self._versions:
-                gauge.add_metric((family(version),), counts[version])
-            yield gauge
+            yield metric.samples((family(version), counts[version]) for version in self._versions)
 
     def describe(self) -> Iterable[Metric]:
         return ()

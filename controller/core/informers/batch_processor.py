@@ -27,20 +27,19 @@ logger = log.get("controller.pump")
 WEIGHT = 512
 SETTLED = 256  # Pod updates reported in one call
 
-FLUSHES = metrics.Counter(
-    "antrea_controller_flushes_total", "Batches of inputs computed and published.", registry=metrics.REGISTRY
+FLUSHES = metrics.counter(
+    "antrea_controller_flushes_total",
+    "Batches of changed objects that the controller has computed and published.",
 )
-CHANGES = metrics.Counter(
+CHANGES = metrics.counter(
     "antrea_controller_changes_total",
-    "Changes published to the stores.",
-    ["resource"],
-    registry=metrics.REGISTRY,
+    "Changes of computed policies and groups that were published to agents.",
+    "resource",
 )
-FLUSH_SECONDS = metrics.Histogram(
+FLUSH_SECONDS = metrics.histogram(
     "antrea_controller_flush_seconds",
-    "From the first input of a batch to its last change in the stores.",
+    "Time from the first changed object of a batch until all of its results are published.",
     buckets=(0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1, 5, 20),
-    registry=metrics.REGISTRY,
 )
 
 

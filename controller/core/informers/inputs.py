@@ -24,11 +24,10 @@ from runtime.quota import Usage
 
 logger = log.get("controller.inputs")
 
-MALFORMED = metrics.Counter(
+MALFORMED = metrics.counter(
     "antrea_controller_malformed_objects_total",
-    "Objects of the Kubernetes API that could not be understood and were skipped.",
-    ["resource"],
-    registry=metrics.REGISTRY,
+    "Kubernetes objects that were skipped because they could not be decoded. The log names them.",
+    "resource",
 )
 
 Key = tuple[str, str]  # (namespace, name); the namespace of cluster-scoped objects is empty

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from runtime.metrics import REGISTRY, Gauge, milliseconds_histogram, unsuffixed_counter
+from runtime.metrics import gauge, milliseconds_histogram, unsuffixed_counter
 
 
 class _Series:
@@ -20,9 +20,7 @@ class _Series:
             f"antrea_controller_{name}_sync_duration_milliseconds",
             f"Duration of batches that changed {kind}.",
         )
-        self.queue = Gauge(
-            f"antrea_controller_length_{name}_queue", f"{kind} waiting to be computed.", registry=REGISTRY
-        )
+        self.queue = gauge(f"antrea_controller_length_{name}_queue", f"{kind} waiting to be computed.")
 
 
 _BY_RESOURCE = {

@@ -32,17 +32,11 @@ logger = log.get(__name__)
 
 LEAK_GRACE = 60.0  # seconds in which kubelet can still stop the sandbox of a force-deleted Pod
 
-USED = metrics.Gauge(
-    "antrea_controller_ippool_used_addresses",
-    "Allocated and reserved addresses of an IPPool.",
-    ["ippool"],
-    registry=metrics.REGISTRY,
+USED = metrics.gauge(
+    "antrea_controller_ippool_used_addresses", "Allocated and reserved addresses of an IPPool.", "ippool"
 )
-AVAILABLE = metrics.Gauge(
-    "antrea_controller_ippool_available_addresses",
-    "Addresses that an IPPool can still allocate.",
-    ["ippool"],
-    registry=metrics.REGISTRY,
+AVAILABLE = metrics.gauge(
+    "antrea_controller_ippool_available_addresses", "Addresses that an IPPool can still allocate.", "ippool"
 )
 
 

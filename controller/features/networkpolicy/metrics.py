@@ -9,16 +9,16 @@ from collections.abc import Callable, Iterable
 from apis.controlplane.records import PolicyRecord
 from apis.record import Change
 from controller.core.status.realization import Realization
-from runtime.metrics import REGISTRY, Gauge
+from runtime.metrics import gauge
 from runtime.pace import paced
 
 INTERVAL = 30.0  # seconds between two counts
 PHASES = ("Pending", "Realizing", "Failed")
-UNREALIZED = Gauge(
+UNREALIZED = gauge(
     "antrea_controller_unrealized_policies",
-    "Policies that were not realized on all of their Nodes at the last two counts.",
-    ["phase"],
-    registry=REGISTRY,
+    "Policies that were not realized on all of their Nodes in two checks 30 seconds apart. The phase is "
+    "`Pending`, `Realizing` or `Failed`.",
+    "phase",
 )
 
 

@@ -3,32 +3,26 @@
 from __future__ import annotations
 
 from controller.config.nodeipam import Network
-from runtime.metrics import REGISTRY, Counter, Gauge, Histogram
+from runtime.metrics import counter, gauge, histogram
 
-USAGE = Gauge(
+USAGE = gauge(
     "node_ipam_controller_cidrset_usage_cidrs",
     "The fraction of a cluster CIDR's Node subnets that are in use.",
-    ["clusterCIDR"],
-    registry=REGISTRY,
+    "clusterCIDR",
 )
-_ALLOCATIONS = Counter(
+_ALLOCATIONS = counter(
     "node_ipam_controller_cidrset_cidrs_allocations_total",
     "Node subnets that were allocated or found in use.",
-    ["clusterCIDR"],
-    registry=REGISTRY,
+    "clusterCIDR",
 )
-_RELEASES = Counter(
-    "node_ipam_controller_cidrset_cidrs_releases_total",
-    "Node subnets that became free.",
-    ["clusterCIDR"],
-    registry=REGISTRY,
+_RELEASES = counter(
+    "node_ipam_controller_cidrset_cidrs_releases_total", "Node subnets that became free.", "clusterCIDR"
 )
-_TRIES = Histogram(
+_TRIES = histogram(
     "node_ipam_controller_cidrset_allocation_tries_per_request",
     "Used subnets that an allocation skipped.",
-    ["clusterCIDR"],
+    "clusterCIDR",
     buckets=(1, 5, 25, 125, 625),
-    registry=REGISTRY,
 )
 
 

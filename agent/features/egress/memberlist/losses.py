@@ -10,11 +10,11 @@ logger = log.get("agent.features.egress.memberlist")
 
 _COMPLAIN = 60.0  # seconds between two lines of a kind
 
-DROPPED = metrics.Counter(
+DROPPED = metrics.counter(
     "antrea_agent_memberlist_dropped",
-    "Packets and connections of the gossip between nodes that were dropped.",
-    ["reason"],
-    registry=metrics.REGISTRY,
+    "Gossip packets and connections between Nodes that were dropped. The reason is `unreadable` (not "
+    "encrypted with the cluster's key), `malformed`, `unsent` or `refused` (too many connections).",
+    "reason",
 )
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 from cryptography import x509
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.features.encryption.ipsec.credentials import Credentials, signing_request
@@ -23,7 +23,7 @@ from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import CONFIG_MAPS, SIGNING_REQUESTS
 from client.rest import RestClient
-from runtime import log
+from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.workqueue import ReconcileLoop, Retry
 
@@ -37,6 +37,12 @@ NO_AUTHORITY = Problem(
     "CertificatePending",
     f"no CA can be read from the ConfigMap {AUTHORITY}: antrea-controller needs the feature gate "
     "IPsecCertAuth, and both need the roles of the overlay ipsec-certificates",
+)
+
+_EXPIRATION = metrics.define(
+    "gauge",
+    "antrea_agent_ipsec_certificate_expiration_seconds",
+    "When this Node's IPsec certificate expires, as a Unix timestamp, or 0 if it has none.",
 )
 
 
@@ -154,10 +160,8 @@ class Certificates(Collector):
             self._changed()
 
     def collect(self) -> Iterable[Metric]:
-        yield GaugeMetricFamily(
-            "antrea_agent_ipsec_certificate_expiration_seconds",
-            "When this Node's certificate ends, in seconds since 1970; 0: it has none.",
-            value=self.current.certificate.not_valid_after_utc.timestamp() if self.current else 0,
+        yield _EXPIRATION.sample(
+            self.current.certificate.not_valid_after_utc.timestamp() if self.current else 0
         )
 
     def describe(self) -> Iterable[Metric]:

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Iterable, Mapping
 
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.config import Settings
@@ -16,7 +16,7 @@ from agent.core.providers import RoutedEncryption
 from agent.features.encryption.feature import Encryption, remove_guard
 from agent.features.encryption.status import NEGOTIATING, Problem
 from agent.features.encryption.wireguard import routing
-from agent.features.encryption.wireguard.device import DEVICE, Peer, dropped, make, read_handshakes, set_peers
+from agent.features.encryption.wireguard.device import Peer, dropped, make, read_handshakes, set_peers
 from agent.features.encryption.wireguard.peers import peers_of
 from agent.host.gateway import write_settings
 from agent.host.hostwatch import HostSubscription
@@ -24,7 +24,7 @@ from agent.net.model import IPAddress
 from agent.net.mtu import wireguard_mtu
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODES
-from runtime import log
+from runtime import log, metrics
 from runtime.backoff import Backoff
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -37,6 +37,18 @@ LOOKING = 15.0  # seconds between handshake polls
 SESSION = 180  # seconds after a handshake at which WireGuard gives its keys up
 SILENCE = 6.0  # seconds after which a handshake has been tried twice
 SETTINGS = {"net/ipv4/conf/antrea-wg0/rp_filter": "2"}  # the kernel expects other nodes behind eth0
+
+_HANDSHAKE = metrics.define(
+    "gauge",
+    "antrea_agent_wireguard_last_handshake_seconds",
+    "Time of the last WireGuard handshake with the peer Node, as a Unix timestamp, or 0 if there was none.",
+    "node",
+)
+_UNREACHABLE = metrics.define(
+    "gauge",
+    "antrea_agent_wireguard_unreachable_nodes",
+    "Nodes that WireGuard cannot reach, because they have no usable public key.",
+)
 
 
 class WireGuard(Encryption, RoutedEncryption):
@@ -193,19 +205,8 @@ class _WireGuardCollector(Collector):
         self._feature = feature
 
     def collect(self) -> Iterable[Metric]:
-        family = GaugeMetricFamily(
-            "antrea_agent_wireguard_last_handshake_seconds",
-            "When keys were last agreed on with each Node, in seconds since 1970; 0: never.",
-            labels=("node",),
-        )
-        for node, seconds in self._feature.handshakes.items():
-            family.add_metric((node,), seconds)
-        yield family
-        yield GaugeMetricFamily(
-            "antrea_agent_wireguard_unreachable_nodes",
-            f"Nodes to which nothing can be sent through {DEVICE}, because they have no usable key.",
-            value=len(self._feature.problems),
-        )
+        yield _HANDSHAKE.samples(self._feature.handshakes.items())
+        yield _UNREACHABLE.sample(len(self._feature.problems))
 
     def describe(self) -> Iterable[Metric]:
         return ()

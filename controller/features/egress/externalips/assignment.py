@@ -40,10 +40,8 @@ from runtime.workqueue import WorkQueue
 
 logger = log.get("controller.externalips")
 
-USAGE_UPDATES: Final = metrics.Counter(
-    "antrea_controller_eip_status_updates",
-    "Statuses of ExternalIPPools that were written.",
-    registry=metrics.REGISTRY,
+USAGE_UPDATES: Final = metrics.counter(
+    "antrea_controller_eip_status_updates", "Status updates of ExternalIPPools."
 )
 
 

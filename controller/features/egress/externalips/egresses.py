@@ -24,11 +24,7 @@ from controller.features.egress.externalips.known_pools import IsGone
 from controller.features.egress.externalips.pool import PoolError, parsed
 from runtime import metrics
 
-STATUS_UPDATES: Final = metrics.Counter(
-    "antrea_controller_eg_status_updates",
-    "Statuses of Egresses that were written.",
-    registry=metrics.REGISTRY,
-)
+STATUS_UPDATES: Final = metrics.counter("antrea_controller_eg_status_updates", "Status updates of Egresses.")
 
 _SUCCESS: Final = "EgressIP is successfully allocated"
 

@@ -18,7 +18,7 @@ from runtime.metrics import REGISTRY
 from runtime.pool_metrics import PoolCollector
 from runtime.tasks import Supervisor
 
-_POOL_METRICS = PoolCollector("antrea_controller_external_ip_pool")
+_POOL_METRICS = PoolCollector("antrea_controller_external_ip_pool", kind="ExternalIPPool")
 REGISTRY.register(_POOL_METRICS)
 
 
