@@ -73,6 +73,8 @@ def test_monitoring(reader: Reader) -> None:
     finally:
         reader.run("cat proxies.log; kill $(cat proxies)")
     named = re.findall(r"`(antrea_\w+)`", (DOCS / "operations/monitoring.md").read_text())
+    reference = (DOCS / "reference/metrics.md").read_text()
+    named += re.findall(r"### (antrea_(?:reconcile|kubernetes|agent_ovs_flow_ops)_\w+)", reference)
     gated_off = "flow_export|flow_aggregator|node_latency"  # in this cluster
     named = [name for name in named if not re.search(gated_off, name)]
     assert [name for name in named if f"# TYPE {name} " not in printed] == []
