@@ -8,10 +8,10 @@ _EXAMPLES = """\
 check cluster --test-image registry.example/antrea-py:TAG
 check installation --run pod-to-pod
 explain shop/client shop/web:8080
-explain -n shop deploy/web svc/db:5432 --from manifests/
+explain -n shop deployment/web svc/db:5432 --from manifests/
 explain 192.0.2.7 node/node-1:30080
 flows -f -n shop
-flows -n shop deploy/web svc/db:5432
+flows -n shop deployment/web svc/db:5432
 flows -l app=web --exclude dns --sum
 flows --would-drop --sum --since 1d
 flows --denied --policy shop/db --since 1h
