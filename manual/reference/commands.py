@@ -40,6 +40,8 @@ def pages() -> dict[str, str]:
     found, index = {}, []
     for name, paths in by_page.items():
         blocks = []
+        if name in GROUPS:
+            index.append((f"**[{name}]({name}.md)**", text(GROUPS[name])))
         for path in paths:
             link = f"{name}.md#{anchor(path)}" if name in GROUPS else f"{name}.md"
             index.append((f"[{path.removeprefix('antctl ')}]({link})", text(specs[path].help)))

@@ -48,7 +48,7 @@ def test_antctl_has_exactly_the_documented_flags() -> None:
     for mode in MODES:
         for path, command in leaves("antctl", Group("antctl", mode, "")):
             flags.setdefault(path, set()).update(flags_in_help(command))
-    assert len(flags) == SECTIONS["Commands"].count(".md")
+    assert len(flags) == SECTIONS["Commands"].count("\n| [")
     for path, expected in flags.items():
         assert described_flags(path) == expected - described_flags("Global flags"), path
 
