@@ -51,9 +51,7 @@ class FlowExporter(FeatureSection):
     flow_collector_addr: Annotated[str, when_unset(f"{AGGREGATOR}:4739:tls")] = ""
     """The collector, as `HOST[:PORT][:PROTOCOL]`. The host is a name, an IP address (IPv6 in brackets) or
     `NAMESPACE/SERVICE`. The protocol is `tls` (the default), `tcp`, `udp` or `grpc`. The port defaults to
-    4739, or 14739 for `grpc`.
-    `antctl install --flows` selects the aggregator's gRPC port. To select it with Helm, set this key under
-    `agent.extraConfig`."""
+    4739, or 14739 for `grpc`. `antctl install --flows` selects the aggregator's gRPC port."""
     flow_poll_interval: Annotated[str, when_unset(POLL_INTERVAL)] = ""
     """How often the agent reads conntrack, at least `1s`. It is also the lower bound of both export
     timeouts."""

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from deploy.helm import generate, values
-from runtime import config
+from runtime import config, configkeys
 from tests.deploy import helm
 from tests.kubernetes import binaries
 
@@ -68,6 +68,15 @@ def essence(value: Any, name: str = "") -> Any:
 
 def test_the_charts_are_up_to_date() -> None:
     assert list(generate.outdated()) == [], "run `make generate`"
+
+
+def test_chart_defaults_are_the_daemons_defaults() -> None:
+    """The chart does not write a value that equals its own default."""
+    chart = yaml.safe_load((helm.CHARTS / "antrea/values.yaml").read_text())
+    for row in values.settings(chart, generate.FILES, ()):
+        for file, name in row["keys"].items():
+            key = configkeys.keys(generate.FILES[file][0])[name]
+            assert key.effective(row["default"]) == key.default, row["value"]
 
 
 def test_every_overlay_and_component_has_values() -> None:

@@ -96,7 +96,7 @@ webhooks:
   labelsMutator: {enable: false}
 flowExporter:
   enable: false
-  flowCollectorAddr: flow-aggregator/flow-aggregator:14739:grpc
+  flowCollectorAddr: flow-aggregator/flow-aggregator:4739:tls
   flowPollInterval: 5s
   activeFlowExportTimeout: 5s
   idleFlowExportTimeout: 15s

@@ -15,7 +15,7 @@
 - {"path": ["auditLogging"], "defaults": {"maxSize": 500, "maxBackups": 3, "maxAge": 28, "compress": true}}
 - {"path": ["webhooks"], "defaults": {}}
 - {"path": ["webhooks", "labelsMutator"], "defaults": {"enable": false}}
-- {"path": ["flowExporter"], "defaults": {"enable": false, "flowCollectorAddr": "flow-aggregator/flow-aggregator:14739:grpc", "flowPollInterval": "5s", "activeFlowExportTimeout": "5s", "idleFlowExportTimeout": "15s", "protocolFilter": null, "domainNames": false}}
+- {"path": ["flowExporter"], "defaults": {"enable": false, "flowCollectorAddr": "flow-aggregator/flow-aggregator:4739:tls", "flowPollInterval": "5s", "activeFlowExportTimeout": "5s", "idleFlowExportTimeout": "15s", "protocolFilter": null, "domainNames": false}}
 - {"path": ["monitoring"], "defaults": {"namespace": "kube-system"}}
 - {"path": ["monitoring", "alerts"], "defaults": {"enable": false, "labels": {}, "docsURL": ""}}
 - {"path": ["monitoring", "dashboard"], "defaults": {"enable": false, "labels": {}}}

@@ -50,7 +50,7 @@
 - {"value": "fqdnCacheMinTTL", "default": 0, "keys": {"antrea-agent.conf": "fqdnCacheMinTTL"}}
 - {"value": "packetInRate", "default": 5000, "keys": {"antrea-agent.conf": "packetInRate"}}
 - {"value": "flowExporter.enable", "default": false, "keys": {"antrea-agent.conf": "flowExporter.enable"}}
-- {"value": "flowExporter.flowCollectorAddr", "default": "flow-aggregator/flow-aggregator:14739:grpc", "keys": {"antrea-agent.conf": "flowExporter.flowCollectorAddr"}}
+- {"value": "flowExporter.flowCollectorAddr", "default": "flow-aggregator/flow-aggregator:4739:tls", "keys": {"antrea-agent.conf": "flowExporter.flowCollectorAddr"}}
 - {"value": "flowExporter.flowPollInterval", "default": "5s", "keys": {"antrea-agent.conf": "flowExporter.flowPollInterval"}}
 - {"value": "flowExporter.activeFlowExportTimeout", "default": "5s", "keys": {"antrea-agent.conf": "flowExporter.activeFlowExportTimeout"}}
 - {"value": "flowExporter.idleFlowExportTimeout", "default": "15s", "keys": {"antrea-agent.conf": "flowExporter.idleFlowExportTimeout"}}
