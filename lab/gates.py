@@ -8,9 +8,6 @@ from lab.directory import LabFacts
 from runtime import yamlwriting
 from runtime.features import GATES, REMOVED
 
-# Upstream lists these as agent-only, but the controller uses them too.
-_SHARED = ("ExternalNode", "AntreaNodeConfig")
-
 
 def of_agents(facts: LabFacts) -> dict[str, bool]:
     return _of("A", facts)
@@ -34,8 +31,8 @@ def of_controller(facts: LabFacts) -> dict[str, bool]:
 
 
 def _of(component: str, facts: LabFacts) -> dict[str, bool]:
-    foreign = {name for name, gate in {**GATES, **REMOVED}.items() if component not in gate.components}
-    return {name: on for name, on in facts.feature_gates.items() if name in _SHARED or name not in foreign}
+    foreign = {name for name, gate in {**GATES, **REMOVED}.items() if not gate.is_read_by(component)}
+    return {name: on for name, on in facts.feature_gates.items() if name not in foreign}
 
 
 def config_maps(facts: LabFacts) -> list[dict[str, Any]]:

@@ -32,6 +32,10 @@ class Gate:
     locked: bool = False  # cannot be switched away from its default
     description: str = ""  # Markdown, for docs/reference/feature-gates.md
 
+    def is_read_by(self, component: str) -> bool:
+        """Upstream reports two gates only for the agent, although the controller reads them too."""
+        return component in self.components or self.name in ("ExternalNode", "AntreaNodeConfig")
+
 
 def _table(text: str) -> dict[str, Gate]:
     gates = {}

@@ -38,7 +38,7 @@ def _keys(shape: type[Section], letter: str) -> dict[str, Key]:
     """Return a daemon's keys, with one for each of its feature gates."""
     keys = configkeys.keys(shape)
     del keys["featureGates"]
-    gates = {name: gate.default for name, gate in {**GATES, **REMOVED}.items() if letter in gate.components}
+    gates = {name: gate.default for name, gate in {**GATES, **REMOVED}.items() if gate.is_read_by(letter)}
     return keys | {f"featureGates.{name}": Key(bool, gates.get(name)) for name in (*gates, *GROUPS)}
 
 

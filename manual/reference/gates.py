@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
-from deploy.helm.generate import gate_settings
 from manual.reference.markdown import anchor, page, table
 from runtime.features import GATES, REMOVED, REQUIRES, Gate, Stage
 
+_COMPONENTS = {"A": "antrea-agent", "C": "antrea-controller"}
 _INTRODUCTION = """\
 A feature gate turns a feature on or off. With [`antctl install`](../get-started/install.md#configuration) or
 [Helm](../get-started/helm.md), pass `--set featureGates.NAME=true`. In [a file](configuration/README.md),
@@ -30,8 +30,8 @@ def _stage(gate: Gate) -> str:
     return "GA" if gate.stage is Stage.GA else gate.stage.value.title()
 
 
-def _entry(gate: Gate, files: Iterable[str]) -> Iterator[str]:
-    components = [file.removesuffix(".conf") for file in files]
+def _entry(gate: Gate) -> Iterator[str]:
+    components = [name for letter, name in _COMPONENTS.items() if gate.is_read_by(letter)]
     yield f"## {gate.name}"
     yield f"Default: {_default(gate)}. Stage: {_stage(gate)}. Components: {', '.join(components)}."
     sentences = [gate.description.replace("](docs/", "](../")]
@@ -40,15 +40,12 @@ def _entry(gate: Gate, files: Iterable[str]) -> Iterator[str]:
         sentences.append("This gate cannot be turned off.")
     if gate.name in REMOVED:
         sentences.append("Upstream Antrea has removed this gate, so `AllAlpha` does not include it.")
-    if "antrea-controller" in components and "C" not in gate.components:
-        sentences.append("`antctl install --set` sets it only for the agent; edit the controller's file too.")
     yield " ".join(sentences)
 
 
 def pages() -> dict[str, str]:
     gates = sorted({**GATES, **REMOVED}.values(), key=lambda gate: gate.name.lower())
-    files = {row["value"].removeprefix("featureGates."): row["keys"] for row in gate_settings()}
     rows = [(_link(gate.name), _default(gate), _stage(gate)) for gate in gates]
     summary = table(("Gate", "Default", "Stage"), rows)
-    entries = (block for gate in gates for block in _entry(gate, files[gate.name]))
+    entries = (block for gate in gates for block in _entry(gate))
     return {"feature-gates.md": page("Feature gates", "runtime.features", _INTRODUCTION, summary, *entries)}

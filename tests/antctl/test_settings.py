@@ -20,11 +20,13 @@ from typing import Any
 import pytest
 
 from agent import config as agent
+from agent.registry import FEATURES as AGENT_FEATURES
 from aggregator import config as aggregator
 from antctl.errors import CommandError
 from antctl.install.settings import FILES, FIXED_KEYS, KEYS, Settings
 from antctl.main import run
 from controller import config as controller
+from controller.registry import FEATURES as CONTROLLER_FEATURES
 from runtime import tls
 from runtime.errors import ConfigurationError
 from tests.docs.pages import ROOT
@@ -74,6 +76,16 @@ def test_antctl_accepts_exactly_what_the_daemon_accepts(component: str, tmp_path
         assert written == expected, assignments
         verdicts[expected is None] += 1
     assert min(verdicts[True], verdicts[False]) > 30
+
+
+@pytest.mark.parametrize(
+    ("component", "features"), [("agent", AGENT_FEATURES), ("controller", CONTROLLER_FEATURES)]
+)
+def test_set_writes_a_gate_for_each_daemon_that_reads_it(component, features) -> None:
+    settings = Settings({})
+    for gate in {gate for feature in features for gate in feature.gates}:
+        settings.assign(f"featureGates.{gate}=true")
+        assert settings.get(f"featureGates.{gate}", component) is True, gate
 
 
 def test_upgrade_keeps_a_file_that_the_agent_accepts_with_warnings() -> None:
