@@ -6,7 +6,7 @@
   {{- range $rules.groups }}
     {{- range $rule := .rules }}
       {{- with $values.alerts.docsURL }}
-        {{- $_ := set $rule.annotations "runbook_url" (print (trimSuffix "/" .) "/" (base $rule.annotations.runbook_url)) }}
+        {{- $_ := set $rule.annotations "runbook_url" (print (trimSuffix "/" .) "/" (trimPrefix "docs/" $rule.annotations.runbook_url)) }}
       {{- end }}
     {{- end }}
   {{- end }}
