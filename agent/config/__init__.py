@@ -92,7 +92,7 @@ class AgentConfig(DaemonConfig):
     """The name of the interface between the bridge and the host network, at most 15 characters. An existing
     gateway keeps its name until the Node reboots."""
     traffic_encap_mode: Defaulted[Annotated[str, spellings(*(mode.value for mode in TrafficMode))]] = "encap"
-    """[How Pod traffic travels between Nodes](docs/get-started/install.md#traffic-modes): `encap` (in a
+    """[How Pod traffic travels between Nodes](docs/concepts/traffic-modes.md): `encap` (in a
     tunnel), `noEncap` (routed), `hybrid` (routed within a subnet, in a tunnel between subnets) or
     `networkPolicyOnly` (another CNI plugin carries it)."""
     no_snat: bool = field(name="noSNAT", default=False)
