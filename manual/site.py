@@ -85,12 +85,13 @@ class Sources:
                 sections[int(previous.tag[1]) - 1 :] = [[]]
                 sections[-2].append({token.content: sections[-1]})
             elif len(sections) > 1:
-                sections[-1] += map(self._entry, self._linked_pages(INDEX, [token]))
+                whole_pages = [link for link in links([token]) if "#" not in link]
+                sections[-1] += map(self._entry, self._linked_pages(INDEX, whole_pages))
         return entries
 
-    def _linked_pages(self, page: Path, tokens: list[Token]) -> list[Path]:
-        paths = dict.fromkeys(target(page, link) for link in links(tokens) if link.endswith(".md"))
-        return [path for path in paths if path is not None]
+    def _linked_pages(self, page: Path, destinations: list[str]) -> list[Path]:
+        paths = dict.fromkeys(target(page, link) for link in destinations)
+        return [path for path in paths if path is not None and path in self._pages]
 
     def _entry(self, page: Path) -> dict[str, Any]:
         """Return a page under its title without the subtitle. A folder's README brings the folder's pages."""
@@ -100,7 +101,7 @@ class Sources:
         title = tokens[1].content.partition(": ")[0]
         if page.name != INDEX.name:
             return {title: str(page)}
-        others = [path for path in self._linked_pages(page, tokens) if path.parent == page.parent]
+        others = [path for path in self._linked_pages(page, links(tokens)) if path.parent == page.parent]
         return {title: [str(page), *(self._entry(path) for path in others if path != page)]}
 
 

@@ -1,10 +1,11 @@
-"""The command line: python -m manual.reference [GENERATOR...]"""
+"""Write the generated pages, and delete those whose subject has been removed."""
 
-import sys
+from manual.reference import generate, generated_files
 
-from manual.reference import GENERATORS, generate
-
-for name in sys.argv[1:] or GENERATORS:
-    for path, text in generate(name).items():
+if __name__ == "__main__":
+    pages = generate()
+    for path, text in pages.items():
         path.parent.mkdir(exist_ok=True)
         path.write_text(text, encoding="utf-8")
+    for path in generated_files() - pages.keys():
+        path.unlink()

@@ -26,7 +26,13 @@ def text(plain: str) -> str:
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a table of cells that are already Markdown."""
     lines = [header, ["---"] * len(header), *rows]
-    return "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in lines)
+    return "\n".join("| " + " | ".join(map(_escape_bars, line)) + " |" for line in lines)
+
+
+def _escape_bars(cell: str) -> str:
+    """The site would display the backslash of an escaped bar in a code span, so such a span becomes text."""
+    cell = re.sub(r"`([^`]+)`", lambda span: text(span[1]) if "|" in span[1] else span[0], cell)
+    return cell.replace("|", r"\|")
 
 
 def anchor(heading: str) -> str:

@@ -43,8 +43,8 @@ def is_forwarding(page: str) -> bool:
 
 def test_an_index_lists_every_page() -> None:
     indexes = [page for page in PAGES if page.endswith("README.md") and page != "../README.md"]
-    listed = {str(target(Path(index), link)) for index in indexes for link in links(index) if "#" not in link}
-    assert {page for page in set(PAGES) - listed if not is_forwarding(page)} == {"README.md", "../README.md"}
+    listed = {str(target(Path(index), link)) for index in indexes for link in links(index)}
+    assert {page for page in set(PAGES) - listed if not is_forwarding(page)} == {"README.md"}
 
 
 def printed_links(root: Path) -> set[tuple[str, str]]:

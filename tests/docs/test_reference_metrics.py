@@ -21,7 +21,7 @@ def test_the_registry_exports_what_is_documented() -> None:
 def test_no_source_file_has_an_undocumented_metric() -> None:
     files = {path for package in PACKAGES for path in (ROOT / package).rglob("*.py")}
     source = "".join(path.read_text() for path in files - {ROOT / "runtime/metrics.py"})
-    assert re.findall(r".*(?:MetricFamily\(|registry=\S*REGISTRY).*", source) == [], "use runtime.metrics"
+    assert re.findall(r"(?:MetricFamily\(|registry=\S*REGISTRY).*", source) == [], "use runtime.metrics"
     names = re.findall(r'"((?:antrea_(?:agent|controller|flow|proxy)|node_ipam)_\w+)"', source)
     assert len(names) > 50
     assert [name for name in names if not any(each.startswith(name) for each in documented_metrics())] == []
