@@ -340,6 +340,24 @@ async def test_the_plugin_takes_one_address_per_family_or_none(cluster: Cluster)
     assert await cluster.holders("spare") == {"10.5.0.3": "y"}
 
 
+@pytest.mark.daemons
+async def test_the_plugin_prints_its_result_in_canonical_form(cluster: Cluster) -> None:
+    ipam = {
+        "addresses": [{"address": "fd05:0001::2/64", "gateway": "FD05:1::1"}],
+        "routes": [{"dst": "fd06:0::1/64", "gw": "fd05:1::09"}],
+    }
+    raw = json.dumps({"ipam": ipam}).encode()
+    request = Request("ADD", "x", "", "net1", NetworkConfig(), raw, "0.3.0", "x", "default")
+    expected = {
+        "cniVersion": "0.3.0",
+        "ips": [{"version": "6", "address": "fd05:1::2/64", "gateway": "fd05:1::1"}],
+        "routes": [{"dst": "fd06::1/64", "gw": "fd05:1::9"}],
+        "dns": {},
+    }
+    output = await IPAMPlugin(PoolAllocator(cluster.agent, "a")).handle(request)
+    assert output.decode() == json.dumps(expected, indent=4)
+
+
 @pytest.mark.parametrize(
     ("change", "error"),
     [

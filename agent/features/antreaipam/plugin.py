@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from ipaddress import ip_address, ip_interface, ip_network
+from ipaddress import ip_address, ip_interface
 from typing import Any
 
 import msgspec
@@ -21,9 +21,9 @@ class _Address(msgspec.Struct, omit_defaults=True):
     def __post_init__(self) -> None:
         if "/" not in self.address:
             raise ValueError(f"invalid address {self.address}: add the prefix length")
-        ip_interface(self.address)
+        self.address = str(ip_interface(self.address))
         if self.gateway:
-            ip_address(self.gateway)
+            self.gateway = str(ip_address(self.gateway))
 
 
 class _Route(msgspec.Struct, omit_defaults=True):
@@ -31,9 +31,9 @@ class _Route(msgspec.Struct, omit_defaults=True):
     gw: str | None = None
 
     def __post_init__(self) -> None:
-        ip_network(self.dst, strict=False)
+        self.dst = str(ip_interface(self.dst))
         if self.gw:
-            ip_address(self.gw)
+            self.gw = str(ip_address(self.gw))
 
 
 class _IPAM(msgspec.Struct):
@@ -105,7 +105,8 @@ def _decode(request: Request) -> _Network:
 
 
 def _result(version: str, addresses: list[_Address], ipam: _IPAM) -> bytes:
-    result: dict[str, Any] = {"cniVersion": version, "dns": ipam.dns or {}}
+    """Encode the result of ADD with the key order and indentation of the CNI project's Go library."""
+    result: dict[str, Any] = {"cniVersion": version}
     for address in addresses:
         family, entry = ip_interface(address.address).version, msgspec.to_builtins(address)
         if version in ("0.1.0", "0.2.0"):  # one address per family
@@ -114,7 +115,8 @@ def _result(version: str, addresses: list[_Address], ipam: _IPAM) -> bytes:
             result.setdefault(f"ip{family}", entry)
         else:
             if version.startswith("0."):
-                entry["version"] = str(family)
+                entry = {"version": str(family), **entry}
             result.setdefault("ips", []).append(entry)
             result["routes"] = ipam.routes or []
-    return msgspec.json.encode(result)
+    result["dns"] = ipam.dns or {}
+    return msgspec.json.format(msgspec.json.encode(result), indent=4)
