@@ -78,10 +78,9 @@ def running(
     extra_images: Sequence[Path] = (),
     index: int = 0,
     settings: Sequence[str] = (),
-    network: str | None = None,
 ) -> Iterator[Cluster]:
     """Start a cluster as ``bare`` does, and install antrea-py. ``settings`` are values for `--set`."""
-    with bare(nodes, extra_images, index, network=network) as cluster:
+    with bare(nodes, extra_images, index) as cluster:
         installation.install(cluster.plane, cluster.nodes, cluster.antctl_path, gates, settings)
         print("cluster: antrea-py is ready", file=sys.stderr, flush=True)
         yield cluster

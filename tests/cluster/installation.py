@@ -67,6 +67,10 @@ def start_dns(plane: ControlPlane, nodes: list[Node]) -> None:
     """Create CoreDNS without waiting for it, and add the control plane's routes to Pods."""
     dns = (MANIFESTS / "dns.yaml").read_text().replace("10.96.0.10", plane.dns_address)
     plane.kubectl("apply", "-f", "-", input=dns)
+    route_pods(plane, nodes)
+
+
+def route_pods(plane: ControlPlane, nodes: list[Node]) -> None:
     for node in nodes:
         pods = plane.kubectl("get", "node", node.name, "-o", "jsonpath={.spec.podCIDRs[*]}").split()
         # kube-apiserver is on no node, and is asked to reach Pods all the same.

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import yaml
 
-from tests.cluster import programs
+from tests.cluster import installation, programs
 from tests.cluster.antrea import flowvisibility, outside, settings, standins
-from tests.cluster.cluster import Cluster, running
+from tests.cluster.cluster import Cluster, bare
 from tests.cluster.machine import Machine
 from tests.cluster.suite import SuiteError
 from tests.kubernetes import binaries
@@ -24,9 +24,11 @@ CLUSTER_SCOPED = "acnp,clustergroups,egresses,externalippools,traceflows,bgppoli
 
 @contextmanager
 def start(program: Path, bridging: bool = False) -> Iterator[Bed]:
-    """Start a cluster in encap or bridging mode, and the hosts around it. Raises as ``running`` does."""
+    """Start a cluster in encap or bridging mode, and the hosts around it. Raises as ``bare`` does."""
     values, network = (settings.BRIDGING, settings.BRIDGING_NETWORK) if bridging else ((), None)
-    with running(3, settings.GATES, standins.archives(), settings=values, network=network) as cluster:
+    with bare(3, standins.archives(), network=network) as cluster:
+        installation.route_pods(cluster.plane, cluster.nodes)  # with noSNAT, antctl's check needs the routes
+        installation.install(cluster.plane, cluster.nodes, cluster.antctl_path, settings.GATES, values)
         _replace_shim(cluster)
         _imitate_kubeadm(cluster)
         if bridging:
