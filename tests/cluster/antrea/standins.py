@@ -15,7 +15,7 @@ PACKAGES = (
 )  # fmt: skip
 PROGRAMS = {
     "agnhost": programs.RAW_SCTP,
-    "usr/bin/agnhost": "agnhost",
+    "usr/libexec/agnhost": "agnhost",
     "coredns": "coredns",
     "collector": programs.COLLECTOR,
     "usr/bin/mcjoin": programs.MCJOIN,
