@@ -7,10 +7,11 @@ navigation.
 
 from __future__ import annotations
 
+import json
+import re
 import shutil
 import subprocess
 import sys
-import tempfile
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -25,6 +26,7 @@ from runtime.version import VERSION
 HERE = Path(__file__).parent
 HOME = Path("README.md")
 INDEX = Path("docs/README.md")
+HTML_LINK = re.compile(r"\b(href|src)\s*=", re.IGNORECASE)
 NOT_SEARCHED = "---\nsearch: {exclude: true}\n---\n"
 
 
@@ -41,6 +43,8 @@ class Sources:
         self._attachments: set[Path] = set()
         self._problems: list[str] = []
         self._add_page(HOME)
+        if INDEX not in self._pages:
+            self._problems.append(f"no page links to {INDEX}: add a link to {HOME}")
         if self._problems:
             raise SiteError("\n".join(self._problems))
 
@@ -52,6 +56,9 @@ class Sources:
 
     def _add_page(self, page: Path) -> None:
         self._pages[page] = parse(self._read(page))
+        tokens = [each for token in self._pages[page] for each in token.children or [token]]
+        if any(each.type.startswith("html") and HTML_LINK.search(each.content) for each in tokens):
+            self._problems.append(f"{page}: a link or image in HTML cannot be checked: write it in Markdown")
         for link in links(self._pages[page]):
             path = target(page, link)
             if path is None or path in self._pages:
@@ -75,6 +82,18 @@ class Sources:
             # The packages' design notes would crowd the manual out of the search results.
             searched = page.parent == HOME.parent or page.is_relative_to(INDEX.parent)
             (directory / page).write_text(("" if searched else NOT_SEARCHED) + self._read(page), "utf-8")
+
+    def are_built_in(self, site: Path) -> bool:
+        """Whether all pages, attachments and the search index were written to their end."""
+        folders = [page.parent if page.name == HOME.name else page.with_suffix("") for page in self._pages]
+        try:
+            json.loads((site / "search.json").read_bytes())
+            return all(b"</html>" in (site / each / "index.html").read_bytes() for each in folders) and all(
+                (site / path).read_bytes() == (self._checkout / path).read_bytes()
+                for path in self._attachments
+            )
+        except (FileNotFoundError, ValueError):
+            return False
 
     def navigation(self) -> list[Any]:
         """Return a section for each heading of the index, with the pages that it links to as a whole."""
@@ -109,19 +128,25 @@ def build(checkout: Path, output: Path) -> None:
     """Replace ``output`` with the site. Raises SiteError or OSError, and then leaves ``output`` as it was."""
     sources = Sources(checkout)
     config = yaml.safe_load((HERE / "site.yaml").read_text())
-    config |= {"site_name": f"antrea-py {VERSION}", "nav": sources.navigation()}
-    output.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=output.parent) as name:
-        project = Path(name)
+    version = "(development)" if b"## Unreleased" in (ROOT / "CHANGELOG.md").read_bytes() else VERSION
+    config |= {"site_name": f"antrea-py {version}", "nav": sources.navigation()}
+    project = output.with_suffix(".partial")
+    shutil.rmtree(project, ignore_errors=True)  # from a build that was killed
+    try:
         sources.copy_to(project / config["docs_dir"])
         shutil.copy(HERE / "site.css", project / config["docs_dir"])
         (project / "mkdocs.yml").write_text(yaml.safe_dump(config))
         command = [sys.executable, "-m", "zensical", "build", "--strict"]
         if subprocess.run(command, cwd=project, check=False).returncode:
             raise SiteError("the site was not built: correct the problems above")
+        # The generator can report success although writes have failed.
+        if not sources.are_built_in(project / config["site_dir"]):
+            raise SiteError(f"the site is incomplete: check the free space in {output.parent}")
         if output.exists():
             output.rename(project / "previous")
         (project / config["site_dir"]).rename(output)
+    finally:
+        shutil.rmtree(project, ignore_errors=True)
 
 
 def main() -> None:
@@ -129,6 +154,8 @@ def main() -> None:
         build(ROOT, ROOT / "build/site")
     except (SiteError, OSError) as error:
         sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit(130)
     print("To read the site, run: python3 -m http.server --bind 127.0.0.1 --directory build/site")
 
 

@@ -54,6 +54,23 @@ def test_broken_link_is_named_and_the_previous_site_stays(checkout, capfd, link)
     assert (checkout / "site/index.html").read_text() == "the previous site"
 
 
+def test_image_in_html_is_refused(checkout):
+    (checkout / "docs/egress.md").write_text('# Egress\n\nSee <img src="gone.png">.\n')
+    with pytest.raises(SiteError, match="write it in Markdown"):
+        Sources(checkout)
+
+
+def test_truncated_output_is_noticed(checkout):
+    sources, output = Sources(checkout), checkout / "site"
+    build(checkout, output)
+    for path in (output / "docs/egress/index.html", output / "search.json"):
+        assert sources.are_built_in(output)
+        content = path.read_bytes()
+        path.write_bytes(content[:100])
+        assert not sources.are_built_in(output)
+        path.write_bytes(content)
+
+
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     output = tmp_path_factory.mktemp("pages") / "site"
@@ -98,7 +115,7 @@ def test_search_on_a_phone_leads_to_the_default_of_a_key(address):
         page.goto(address)
         field = page.get_by_role("combobox", include_hidden=True)
         field.wait_for(state="attached")
-        page.locator("header label[for=__search]").first.click()
+        page.locator("header").get_by_role("button", name="Search").first.click()
         field.fill("tunnelType")
         page.locator("ol a[href*='configuration/antrea-agent']").first.click()
         page.wait_for_url(re.compile("configuration/antrea-agent"))
