@@ -110,8 +110,7 @@ L7NetworkPolicy               AC off  ALPHA      alpha 1.10
 AdminNetworkPolicy            C  off  DEPRECATED alpha 1.13, deprecated 2.7
     Enforces the AdminNetworkPolicy and BaselineAdminNetworkPolicy of `policy.networking.k8s.io`.
 ClusterNetworkPolicy          C  off  ALPHA      alpha 2.7
-    Enforces the ClusterNetworkPolicy of `policy.networking.k8s.io`. Antrea's own kind of that name needs only
-    `AntreaPolicy`.
+    Enforces the ClusterNetworkPolicy of `policy.networking.k8s.io`, not Antrea's own kind of that name.
 NodeNetworkPolicy             A  off  ALPHA      alpha 1.15
     Enforces [policies for the Nodes' own traffic](docs/tasks/node-policies.md).
 NodeLatencyMonitor            A  off  ALPHA      alpha 2.1

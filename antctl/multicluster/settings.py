@@ -76,7 +76,9 @@ def assign(config: Object, assignment: str) -> None:
     try:
         value = _PARSERS[key](text)
     except (ValueError, msgspec.ValidationError) as error:
-        raise CommandError(f"--set {assignment}: {error}; see docs/tasks/multicluster.md") from error
+        raise CommandError(
+            f"--set {assignment}: {error}; see docs/reference/configuration/antrea-mc-controller.md"
+        ) from error
     section, _, name = key.rpartition(".")
     (config[section] if section else config)[name] = value
 

@@ -51,10 +51,10 @@ list. [Feature gates](../feature-gates.md) have their own page.
 ## Values
 
 - A duration is a string with a unit, such as `500ms`, `90s` or `2h`.
-- `null` selects the default. For the keys that upstream Antrea has, so do `""`, `0` and `[]`, unless the
-  description gives them a meaning.
+- `null` selects a key's default. For the keys that upstream Antrea has, so do `""`, `0` and `[]`, unless the
+  description gives them a meaning. But `null` in a file turns a [feature gate](../feature-gates.md) off.
 - Values mean the same as in Antrea v2.7, with the exceptions in [Compatibility](../compatibility.md).
-- An invalid value is a startup error, unless the description says otherwise.
+- Most invalid values are startup errors. Some only cause a warning, so that they do not stop an upgrade.
 
 ## Unknown keys and keys without effect
 

@@ -14,8 +14,9 @@ A feature gate turns a feature on or off. With [`antctl install`](../get-started
 write `featureGates: {NAME: true}` for each of the gate's components, and restart them.
 `antctl get featuregates` shows the current state.
 
-`AllAlpha` and `AllBeta` set all gates of a stage, except those that you set by name. A gate without a value
-in the file is off. An unknown gate is ignored with a warning. The stages are those of Antrea v2.7."""
+`AllAlpha` and `AllBeta` set all gates of a stage, except those that you set by name. A gate that the file
+omits has its default, but `NAME:` or `NAME: null` turns it **off**. An unknown gate is ignored with a
+warning. The stages are those of Antrea v2.7."""
 
 
 def _link(name: str) -> str:

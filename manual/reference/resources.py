@@ -35,6 +35,7 @@ GUIDES = {
     "operations/supportbundles": ("SupportBundleCollection",),
 }
 SELECTOR = "LabelSelector"
+REQUIRED = "**required**"
 MIN_SHARED = 4  # fewer fields are easier to read twice than to look up
 FORMATS = {"cidr": "CIDR", "byte": "base64 string", "date-time": "timestamp", "duration": "duration"}
 BOUNDS = {
@@ -81,7 +82,7 @@ class _Section:
     rows: list[tuple[str, str]] = field(default_factory=list)
 
     def blocks(self, earlier: list[_Section]) -> Iterator[str]:
-        """Yield the Markdown. If an earlier section has many of the same fields, link to it for those."""
+        """Yield the Markdown. If an earlier section has many of the same optional fields, link to it."""
         yield f"## {self.heading}"
         first, *others = self.uses
         if self.heading == SELECTOR:
@@ -94,10 +95,11 @@ class _Section:
         yield "\n".join(f"- {rule}" for rule in _constraints(self.schema))
         rows = self.rows
         for other in earlier:
-            shared = [row[0].split()[0] for row in rows if row in other.rows]
+            shared = [row for row in rows if row in other.rows and REQUIRED not in row[0]]
             if len(shared) >= MIN_SHARED:
-                yield f"Fields as in [{other.heading}](#{anchor(other.heading)}): {', '.join(shared)}."
-                rows = [row for row in rows if row not in other.rows]
+                names = ", ".join(label.split()[0] for label, _ in shared)
+                yield f"Fields as in [{other.heading}](#{anchor(other.heading)}): {names}."
+                rows = [row for row in rows if row not in shared]
                 break
         if rows:
             yield table(("Field", "Description"), rows)
@@ -143,7 +145,7 @@ class _Page:
         for name, value in schema["properties"].items():
             if prefix + name == "metadata":  # Kubernetes allows no description there
                 continue
-            required = ", **required**" if name in schema.get("required", ()) else ""
+            required = f", {REQUIRED}" if name in schema.get("required", ()) else ""
             # The constraints of an object with fields are in its own section.
             parts = (value, value.get("items", {}), value.get("additionalProperties", {}))
             rules = [rule for part in parts if "properties" not in part for rule in _constraints(part)]
@@ -194,7 +196,8 @@ def _constraints(schema: Schema) -> Iterator[str]:
         )
     for key, count in (("oneOf", "exactly"), ("anyOf", "at least")):
         if key in schema and "properties" in schema:
-            yield f"Set {count} one of: {'; '.join(map(_alternative, schema[key]))}."
+            choices = "; ".join(map(_alternative, schema[key]))
+            yield f"Set {count} one of: {choices}." if len(schema[key]) > 1 else f"Set {choices}."
     for rule in schema.get("x-kubernetes-validations", ()):
         if rule["rule"] != "self == oldSelf":  # the description says so
             yield text(rule["message"].rstrip(".") + ".")

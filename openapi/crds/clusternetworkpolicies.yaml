@@ -46,9 +46,9 @@ spec:
                   not both.
                 type: array
                 items:
-                  description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                    `group`, `serviceAccount`, `service`, `nodeSelector`. An empty entry is rejected; `podSelector:
-                    {}` selects all Pods.'
+                  description: 'All selectors of one entry must match. Must be the entry''s only field: `group`,
+                    `serviceAccount`, `service`, `nodeSelector`. An empty entry is rejected; `podSelector: {}` selects
+                    all Pods.'
                   type: object
                   properties:
                     podSelector:
@@ -195,7 +195,7 @@ spec:
                 type: array
                 items:
                   description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
-                    Without either list, it matches all ports and protocols.
+                    If both lists are absent or empty, it matches all ports and protocols.
                   type: object
                   required:
                   - action
@@ -348,10 +348,9 @@ spec:
                       description: Sources, any of which can match. If absent or empty, all sources match.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` with other fields
-                          either: only one of them takes effect. An empty entry is rejected; `podSelector: {}` selects
-                          all Pods.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
+                          `group`, `serviceAccount`. Do not combine `ipBlock` with other fields: only one of them
+                          takes effect. An empty entry is rejected; `podSelector: {}` selects all Pods.'
                         type: object
                         properties:
                           podSelector:
@@ -521,9 +520,9 @@ spec:
                         with it.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `group`, `serviceAccount`, `service`. An empty entry is rejected; `podSelector: {}` selects
-                          all Pods.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `group`,
+                          `serviceAccount`, `service`. An empty entry is rejected; `podSelector: {}` selects all
+                          Pods.'
                         type: object
                         properties:
                           podSelector:
@@ -634,7 +633,7 @@ spec:
                 type: array
                 items:
                   description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
-                    Without either list, it matches all ports and protocols.
+                    If both lists are absent or empty, it matches all ports and protocols.
                   type: object
                   required:
                   - action
@@ -792,10 +791,9 @@ spec:
                         `ipBlock` must be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn` with other
-                          fields either: only one of them takes effect. An empty entry is rejected; `podSelector:
-                          {}` selects all Pods.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
+                          `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn` with other fields: only
+                          one of them takes effect. An empty entry is rejected; `podSelector: {}` selects all Pods.'
                         type: object
                         properties:
                           podSelector:
@@ -987,8 +985,8 @@ spec:
                         with it.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `group`, `serviceAccount`. An empty entry is rejected; `podSelector: {}` selects all Pods.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `group`,
+                          `serviceAccount`. An empty entry is rejected; `podSelector: {}` selects all Pods.'
                         type: object
                         properties:
                           podSelector:

@@ -47,8 +47,8 @@ spec:
                   not both.
                 type: array
                 items:
-                  description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                    `group`. An empty entry selects all Pods of the policy''s Namespace.'
+                  description: 'All selectors of one entry must match. Must be the entry''s only field: `group`.
+                    An empty entry selects all Pods of the policy''s Namespace.'
                   type: object
                   properties:
                     podSelector:
@@ -132,7 +132,7 @@ spec:
                 type: array
                 items:
                   description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
-                    Without either list, it matches all ports and protocols.
+                    If both lists are absent or empty, it matches all ports and protocols.
                   type: object
                   required:
                   - action
@@ -285,9 +285,9 @@ spec:
                       description: Sources, any of which can match. If absent or empty, all sources match.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `nodeSelector`, `group`. Do not combine `ipBlock` with other fields either: only one of
-                          them takes effect. An empty entry selects all Pods of the policy''s Namespace.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
+                          `group`. Do not combine `ipBlock` with other fields: only one of them takes effect. An
+                          empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
@@ -462,8 +462,8 @@ spec:
                         with it.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `group`. An empty entry selects all Pods of the policy''s Namespace.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `group`.
+                          An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
@@ -511,7 +511,7 @@ spec:
                 type: array
                 items:
                   description: A rule matches a connection if a peer matches, and also an entry of `ports` or `protocols`.
-                    Without either list, it matches all ports and protocols.
+                    If both lists are absent or empty, it matches all ports and protocols.
                   type: object
                   required:
                   - action
@@ -669,9 +669,9 @@ spec:
                         `ipBlock` must be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `nodeSelector`, `group`. Do not combine `ipBlock` or `fqdn` with other fields either:
-                          only one of them takes effect. An empty entry selects all Pods of the policy''s Namespace.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
+                          `group`. Do not combine `ipBlock` or `fqdn` with other fields: only one of them takes
+                          effect. An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
@@ -864,8 +864,8 @@ spec:
                         with it.
                       type: array
                       items:
-                        description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                          `group`. An empty entry selects all Pods of the policy''s Namespace.'
+                        description: 'All selectors of one entry must match. Must be the entry''s only field: `group`.
+                          An empty entry selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:

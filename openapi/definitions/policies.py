@@ -190,7 +190,7 @@ class Scope:
             text,
             record(
                 "A rule matches a connection if a peer matches, and also an entry of `ports` or "
-                "`protocols`. Without either list, it matches all ports and protocols.",
+                "`protocols`. If both lists are absent or empty, it matches all ports and protocols.",
                 fields,
             ),
         )
@@ -228,9 +228,9 @@ class Scope:
     def _entry(self, fields: dict[str, Schema]) -> Schema:
         """Build the schema of a peer or an appliedTo entry, and describe which fields exclude each other."""
         alone = ", ".join(f"`{name}`" for name in fields if name in _EXCLUSIVE)
-        text = f"All selectors of one entry must match. Each of these excludes all other fields: {alone}. "
+        text = f"All selectors of one entry must match. Must be the entry's only field: {alone}. "
         if ignoring := " or ".join(f"`{name}`" for name in ("ipBlock", "fqdn") if name in fields):
-            text += f"Do not combine {ignoring} with other fields either: only one of them takes effect. "
+            text += f"Do not combine {ignoring} with other fields: only one of them takes effect. "
         if self.cluster:
             return record(text + "An empty entry is rejected; `podSelector: {}` selects all Pods.", fields)
         return record(text + "An empty entry selects all Pods of the policy's Namespace.", fields)

@@ -107,7 +107,7 @@ def test_the_fields_that_exclude_each_other_are_those_that_admission_rejects(
         "scope": "ClusterSet",
     }
     fields = rows(page, fragment)
-    (exclusive,) = re.findall(r"excludes all other fields: (.*?)\.", section(page, fragment))
+    (exclusive,) = re.findall(r"the entry's only field: (.*?)\.", section(page, fragment))
     for pair in combinations(fields, 2):
         entry = {name: values.get(name, {}) for name in pair}
         spec = {"priority": 1, "appliedTo": [{"podSelector": {}}]} | {

@@ -32,7 +32,7 @@ MAXIMUM = _gauge(
 )
 DENIED = _gauge(
     "denied_connection_count",
-    "Connections that policies denied in the last minute, as seen by the flow exporter.",
+    "Connections that policies denied in the last minute. Counted only while flows are exported.",
 )
 RECONNECTIONS = _gauge("flow_collector_reconnection_count", "Reconnections to flow collectors. Cumulative.")
 CONNECTED = _gauge(

@@ -372,9 +372,9 @@ spec:
                       not both.
                     type: array
                     items:
-                      description: 'All selectors of one entry must match. Each of these excludes all other fields:
-                        `group`, `serviceAccount`, `service`, `nodeSelector`. An empty entry is rejected; `podSelector:
-                        {}` selects all Pods.'
+                      description: 'All selectors of one entry must match. Must be the entry''s only field: `group`,
+                        `serviceAccount`, `service`, `nodeSelector`. An empty entry is rejected; `podSelector: {}`
+                        selects all Pods.'
                       type: object
                       properties:
                         podSelector:
@@ -521,7 +521,7 @@ spec:
                     type: array
                     items:
                       description: A rule matches a connection if a peer matches, and also an entry of `ports` or
-                        `protocols`. Without either list, it matches all ports and protocols.
+                        `protocols`. If both lists are absent or empty, it matches all ports and protocols.
                       type: object
                       required:
                       - action
@@ -674,10 +674,10 @@ spec:
                           description: Sources, any of which can match. If absent or empty, all sources match.
                           type: array
                           items:
-                            description: 'All selectors of one entry must match. Each of these excludes all other
-                              fields: `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` with other
-                              fields either: only one of them takes effect. An empty entry is rejected; `podSelector:
-                              {}` selects all Pods.'
+                            description: 'All selectors of one entry must match. Must be the entry''s only field:
+                              `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` with other fields:
+                              only one of them takes effect. An empty entry is rejected; `podSelector: {}` selects
+                              all Pods.'
                             type: object
                             properties:
                               podSelector:
@@ -847,9 +847,9 @@ spec:
                             forbidden with it.
                           type: array
                           items:
-                            description: 'All selectors of one entry must match. Each of these excludes all other
-                              fields: `group`, `serviceAccount`, `service`. An empty entry is rejected; `podSelector:
-                              {}` selects all Pods.'
+                            description: 'All selectors of one entry must match. Must be the entry''s only field:
+                              `group`, `serviceAccount`, `service`. An empty entry is rejected; `podSelector: {}`
+                              selects all Pods.'
                             type: object
                             properties:
                               podSelector:
@@ -960,7 +960,7 @@ spec:
                     type: array
                     items:
                       description: A rule matches a connection if a peer matches, and also an entry of `ports` or
-                        `protocols`. Without either list, it matches all ports and protocols.
+                        `protocols`. If both lists are absent or empty, it matches all ports and protocols.
                       type: object
                       required:
                       - action
@@ -1118,10 +1118,10 @@ spec:
                             a multicast `ipBlock` must be `Allow` or `Drop`, and cannot also have a unicast `ipBlock`.
                           type: array
                           items:
-                            description: 'All selectors of one entry must match. Each of these excludes all other
-                              fields: `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn`
-                              with other fields either: only one of them takes effect. An empty entry is rejected;
-                              `podSelector: {}` selects all Pods.'
+                            description: 'All selectors of one entry must match. Must be the entry''s only field:
+                              `nodeSelector`, `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn` with
+                              other fields: only one of them takes effect. An empty entry is rejected; `podSelector:
+                              {}` selects all Pods.'
                             type: object
                             properties:
                               podSelector:
@@ -1313,9 +1313,9 @@ spec:
                             forbidden with it.
                           type: array
                           items:
-                            description: 'All selectors of one entry must match. Each of these excludes all other
-                              fields: `group`, `serviceAccount`. An empty entry is rejected; `podSelector: {}` selects
-                              all Pods.'
+                            description: 'All selectors of one entry must match. Must be the entry''s only field:
+                              `group`, `serviceAccount`. An empty entry is rejected; `podSelector: {}` selects all
+                              Pods.'
                             type: object
                             properties:
                               podSelector:
