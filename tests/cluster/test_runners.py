@@ -17,7 +17,7 @@ import pytest
 from benchmarks import common
 from benchmarks.scale import requests
 from tests.cluster import __main__ as conformance
-from tests.cluster import clusterset, images, mcsapi, policyapi, prepare, programs
+from tests.cluster import clusterset, images, installation, mcsapi, policyapi, prepare, programs
 from tests.cluster.antrea import __main__ as antrea
 from tests.cluster.antrea import bed, standins
 from tests.cluster.cluster import Cluster
@@ -122,7 +122,8 @@ def test_kubernetes_runner_with_one_case_reports_it_as_passed(cluster, stub, run
 
 
 def test_antrea_runner_with_one_test_reports_it_as_passed(cluster, stub, run_main, tmp_path):
-    stub(bed, "running", nullcontext(DryRunCluster(**vars(cluster) | {"directory": tmp_path})))
+    stub(bed, "bare", nullcontext(DryRunCluster(**vars(cluster) | {"directory": tmp_path})))
+    stub(installation, "install", None)  # the tier has installed antrea-py
     stub(standins, "archives", [])
     stub(bed, "_replace_shim", None)
     stub(cluster.nodes[0].machine, "spawn", None)  # the server on port 6443 would outlive the test
