@@ -49,6 +49,7 @@ class LocalEgressIPs:
 
     def __init__(self) -> None:
         self.names: Mapping[IPAddress, str] | None = None  # each IP's Egress; None until synced
+        self.may_be_advertised = True  # False once it is known that no BGPPolicy advertises Egress IPs
         self._listeners: list[Callable[[], None]] = []
 
     def on_change(self, listener: Callable[[], None]) -> None:

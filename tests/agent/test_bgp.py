@@ -21,6 +21,7 @@ from agent.features.bgp.policy import (
     ROUTER_ID_ANNOTATION,
     Node,
     Policy,
+    advertise_egress,
     effective_policy,
     read_node,
     read_policy,
@@ -45,6 +46,12 @@ def node(router_id: str = "", **spec: Any) -> Node:
 def peering(*peers: dict[str, Any], password: bytes = b"") -> Peering:
     passwords = {(ip_address("10.0.0.9"), 2): password}
     return Peering(policy(bgpPeers=peers), node(), passwords, NODE_IPS, [ip_network("10.0.0.0/24")])
+
+
+def test_egress_ips_count_as_advertised_only_if_some_policy_lists_them() -> None:
+    pods = policy(advertisements={"pod": {}})
+    elsewhere = policy(advertisements={"egress": {}}, nodeSelector={"matchLabels": {"rack": "2"}})
+    assert [advertise_egress(each) for each in ([], [pods], [pods, elsewhere])] == [False, False, True]
 
 
 def test_the_oldest_matching_policy_applies() -> None:

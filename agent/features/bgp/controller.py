@@ -14,7 +14,15 @@ from agent.features.bgp import birdconfig
 from agent.features.bgp.bird import Bird, BirdError
 from agent.features.bgp.draining import RoleFinder, Roles
 from agent.features.bgp.peering import SECRET, Passwords, Peering, read_passwords
-from agent.features.bgp.policy import Advertisements, Node, Policy, effective_policy, read_node, read_policy
+from agent.features.bgp.policy import (
+    Advertisements,
+    Node,
+    Policy,
+    advertise_egress,
+    effective_policy,
+    read_node,
+    read_policy,
+)
 from agent.features.bgp.routes import (
     CLUSTER_IP,
     EGRESS_IP,
@@ -98,6 +106,9 @@ class BGPController:
 
     def _policies_changed(self) -> None:
         self._role_finder = None
+        if self._egress_ips is not None:
+            # All policies count, because the label change that moves an IP can also deselect this Node.
+            self._egress_ips.may_be_advertised = advertise_egress(self._policies.objects.values())
 
     async def _reconcile(self) -> float | None:
         inputs = self._policies, self._secret, self._services

@@ -142,6 +142,11 @@ def oldest_first(policies: Iterable[Policy]) -> list[Policy]:
     return sorted(policies, key=lambda each: (each.metadata.creation_timestamp or "", each.metadata.name))
 
 
+def advertise_egress(policies: Iterable[Policy]) -> bool:
+    """Whether any of the policies advertises Egress IPs."""
+    return any(policy.spec.advertisements.egress is not None for policy in policies)
+
+
 def effective_policy(policies: Iterable[Policy], node: Node) -> Policy | None:
     """Return the oldest policy that selects the Node."""
     return next((each for each in oldest_first(policies) if each.selects(node.metadata.labels or {})), None)

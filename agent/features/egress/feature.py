@@ -61,7 +61,16 @@ class Egress(Feature, EgressProvider):
 
             tunnel_port = Tunnels(value.tunnel_type, value.tunnel_port).port
             copies = settings.run_dir / "egress-connections"
-            handover = Coordinator(node, agent.nodes, gossip, host, agent.supervisor, tunnel_port, copies)
+            handover = Coordinator(
+                node,
+                agent.nodes,
+                gossip,
+                host,
+                agent.supervisor,
+                tunnel_port,
+                copies,
+                self._may_be_advertised,
+            )
             datapath = _datapath(agent, host, concern, handover, self._is_host_ip)
         self.ips = ExternalIPs(
             settings,
@@ -88,6 +97,9 @@ class Egress(Feature, EgressProvider):
         self.starts_early = is_independent and not agent.first_start
         self.egresses = self.ips.egress
         self.api_handlers = self.ips.answers
+
+    def _may_be_advertised(self) -> bool:
+        return self.local_ips is not None and self.local_ips.may_be_advertised
 
     def _is_host_ip(self, ip: IPAddress) -> bool:
         return self.ips.egress is not None and ip in self.ips.egress.host_ips

@@ -47,6 +47,7 @@ class Coordinator(Handover):
         supervisor: Supervisor,
         tunnel_port: int,
         copies: Path,
+        may_be_advertised: Callable[[], bool] = lambda: True,
     ) -> None:
         super().__init__()
         self._node = node
@@ -55,6 +56,7 @@ class Coordinator(Handover):
         self._host = host
         self._supervisor = supervisor
         self._tunnel_port = tunnel_port
+        self._may_be_advertised = may_be_advertised
         self._snapshot = Snapshot()
         self._standby = Standby(node, gossip.request, Copies(copies))
         self._guard = ResetGuard(tunnel_port)
@@ -173,6 +175,7 @@ class Coordinator(Handover):
             self._offers.get(arrival.peer, {}).pop(ip.packed, None)
 
     def _start_departures(self) -> None:
+        self._sender.bgp = self._node.bgp and self._may_be_advertised()
         started = defaultdict(list)
         for ip in self._host.local.intersection(self._assigned) - self._departures.keys():
             owner = self._owners.get(ip, "")
