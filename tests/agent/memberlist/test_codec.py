@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import zlib
 
@@ -138,17 +139,30 @@ def test_what_applications_add_to_a_state_is_passed_over() -> None:
     assert [found.name for found in exchange.decode(message)] == ["a"]
 
 
-@given(st.binary(max_size=200))
-@example(b"\x06\x81\xa5Nodes\xce\xff\xff\xff\xff")
-@example(b"\x06" + b"\x81" * 60000)
-@example(b"\x06\x81\xa5Nodes\x01\x81\xa4Addr" + b"\x81" * 60000)
-def test_a_malformed_state_is_refused(rest: bytes) -> None:
-    message = b"\x06" + rest.removeprefix(b"\x06")
-    try:
-        MessageScanner().complete(message)
+@pytest.mark.parametrize(
+    ("message", "reason"),
+    [
+        (b"\x06\x81\xa5Nodes\xce\xff\xff\xff\xff", "4294967295 members and 0 octets is too large"),
+        (b"\x06" + b"\x81" * 60000, "ends in its header"),
+        (b"\x06\x81\xa5Nodes\x01\x81\xa4Addr" + b"\x81" * 60000, "a state: "),
+    ],
+    ids=["too many members", "nested header", "nested entry"],
+)
+def test_malformed_state_is_rejected(message: bytes, reason: str) -> None:
+    with pytest.raises(Malformed, match=reason):
         exchange.decode(message)
-    except Malformed:
-        pass
+    with contextlib.suppress(Malformed):
+        assert not MessageScanner().complete(message)
+
+
+@given(st.binary(max_size=200))
+def test_arbitrary_state_is_decoded_or_rejected_as_malformed(rest: bytes) -> None:
+    message = bytes([Kind.PUSH_PULL]) + rest
+    with contextlib.suppress(Malformed):
+        MessageScanner().complete(message)
+    with contextlib.suppress(Malformed):
+        entries = exchange.decode(message)
+        assert all(isinstance(entry, Entry) for entry in entries)
 
 
 @given(st.floats(0, HANDOVER), st.floats(0, 3 * HANDOVER), st.binary(max_size=100))
