@@ -48,7 +48,7 @@ def test_lab_says_that_it_needs_linux(monkeypatch) -> None:
         launch.command()
 
 
-@pytest.mark.soak  # the result depends on the latest releases in the package index
+@pytest.mark.index
 @pytest.mark.parametrize("python", ["3.11", "3.15"])
 @pytest.mark.parametrize("machine", ["aarch64", "x86_64"])
 def test_newest_allowed_dependencies_have_wheels(machine: str, python: str) -> None:

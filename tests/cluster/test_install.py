@@ -78,19 +78,16 @@ def install_with_blocked_tunnel(cluster: Cluster) -> str:
     return done.stderr
 
 
-@pytest.mark.soak
 def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(cluster: Cluster) -> None:
     with applied(cluster, DEFAULT_DENY):
         output = cluster.antctl("install").stdout
     assert "Not checked: connections, because your policies restrict the test Pods (default-deny)" in output
 
 
-@pytest.mark.soak
 def test_blocked_tunnel_port_fails_the_installation(cluster: Cluster) -> None:
     assert "a Pod on node-1 cannot reach a Pod on node-2" in install_with_blocked_tunnel(cluster)
 
 
-@pytest.mark.soak
 def test_policy_excuses_only_the_connections_that_it_denies(cluster: Cluster) -> None:
     with applied(cluster, DENY_API):
         error = install_with_blocked_tunnel(cluster)

@@ -27,6 +27,7 @@ def _at(ip: str, port: int) -> str:
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
+@pytest.mark.core
 def test_pods_reach_pods_services_and_node_ports_from_each_node(cluster: Cluster) -> None:
     cluster.kubectl("apply", "-f", MANIFESTS / "web.yaml")
     cluster.kubectl("-n", "web", "rollout", "status", "--timeout=300s", "daemonset/web")

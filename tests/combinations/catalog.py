@@ -18,6 +18,15 @@ REFUSAL_KINDS = {
     "event": "the Pod does not start, and gets an Event",
     "warning": "the agent logs a warning",
 }
+# CI runs one lab for each traffic mode and encryption. The soak tests repeat them with other IP families.
+IN_CI = {
+    "encap-dual-multicluster",
+    "encap-ipv4-ipsec",
+    "encap-dual-wireguard",
+    "noEncap-ipv4-bridging-multicluster",
+    "hybrid-ipv6",
+    "networkPolicyOnly-dual",
+}
 
 
 class Entry(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):

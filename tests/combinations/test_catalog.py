@@ -21,6 +21,7 @@ from tests.combinations import checks, page
 from tests.combinations.catalog import (
     CATALOG,
     CHOICES,
+    IN_CI,
     Configuration,
     agent_settings,
     are_alternatives,
@@ -45,6 +46,11 @@ def refused_by(kind: str) -> pytest.MarkDecorator:
 def test_every_pair_is_either_covered_or_refused() -> None:
     pairs = [pair for pair in combinations(CHOICES, 2) if not are_alternatives(*pair)]
     assert [pair for pair in pairs if is_covered(*pair) == is_refused(*pair)] == []
+
+
+def test_labs_in_ci_have_every_mode_family_and_optional_feature() -> None:
+    in_ci = {name for each in CATALOG.configurations if str(each) in IN_CI for name in each.named}
+    assert in_ci == {name for each in CATALOG.configurations for name in each.named}
 
 
 def test_every_gate_has_either_a_feature_or_a_reason() -> None:

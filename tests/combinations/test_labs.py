@@ -6,15 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.combinations.catalog import CATALOG, Configuration
+from tests.combinations.catalog import CATALOG, IN_CI, Configuration
 from tests.combinations.run import check_configuration
 from tests.combinations.scene import lab_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
 
-IN_CI = Configuration("hybrid", "ipv6")
 CONFIGURATIONS = [
-    pytest.param(each, marks=() if each == IN_CI else pytest.mark.soak)
+    pytest.param(each, marks=() if str(each) in IN_CI else pytest.mark.soak)
     for each in CATALOG.configurations
     if not each.encrypted
 ]

@@ -41,7 +41,7 @@ async def test_changed_node_equals_fresh_node_until_leftovers_are_planted() -> N
         assert [kind for kind in (*state.COMMANDS, "address") if f"+ {kind}:" not in difference] == []
 
 
-@pytest.mark.soak
+@pytest.mark.soak("test_changed_node_equals_fresh_node_until_leftovers_are_planted")
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("scenario", SEEDS or SOAK, ids=str)
 async def test_changed_node_equals_fresh_node(scenario: Scenario) -> None:

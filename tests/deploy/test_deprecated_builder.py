@@ -33,7 +33,6 @@ def test_the_offline_builder_takes_backports_from_debian_12() -> None:
 
 
 @pytest.mark.image
-@pytest.mark.soak
 @pytest.mark.timeout(1800)
 def test_the_offline_builder_warns_and_is_reproducible(tmp_path: Path) -> None:
     output = stderr_of(sys.executable, "-c", FETCH_A_FEW, tmp_path)

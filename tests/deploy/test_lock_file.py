@@ -43,7 +43,6 @@ def test_it_has_every_dependency_at_the_tested_version() -> None:
 
 
 @pytest.mark.image
-@pytest.mark.soak
 def test_it_has_the_hashes_of_wheels_for_arm64(tmp_path: Path) -> None:
     glibc = ("2014", *(f"_2_{minor}" for minor in range(17, 42)))  # Debian 13 has glibc 2.41
     pip = [

@@ -114,13 +114,14 @@ def kill_and_watch(lab: Lab, arena: Arena, prober: Prober, nodes: list[str], rou
     assert fewest > 0
 
 
+@pytest.mark.core
 @pytest.mark.lab
 @pytest.mark.timeout(600)
 async def test_three_rounds_of_kills_let_nothing_through(lab: Lab) -> None:
     await endure(lab, 3)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("test_three_rounds_of_kills_let_nothing_through")
 @pytest.mark.timeout(1200)
 async def test_twenty_rounds_of_kills_let_nothing_through(lab: Lab) -> None:
     await endure(lab, 20)

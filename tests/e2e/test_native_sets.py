@@ -26,7 +26,7 @@ async def test_12_sets_over_ipv4(lab: Lab) -> None:
 
 
 @in_labs("ipv4-alpha")
-@pytest.mark.soak
+@pytest.mark.soak("test_12_sets_over_ipv4")
 @pytest.mark.timeout(2400)
 async def test_30_more_sets_over_ipv4(lab: Lab) -> None:
     await run(lab, seeds(2012, 30))

@@ -45,7 +45,7 @@ async def test_20_sets_over_ipv4(lab: Lab) -> None:
 
 
 @in_labs("ipv4")
-@pytest.mark.soak
+@pytest.mark.soak("test_20_sets_over_ipv4")
 @pytest.mark.timeout(2400)
 async def test_50_more_sets_over_ipv4(lab: Lab) -> None:
     await run_sets(lab, seeds(20, 50))
@@ -59,7 +59,7 @@ async def test_8_sets_over_both_families(lab: Lab) -> None:
 
 
 @in_labs("dual")
-@pytest.mark.soak
+@pytest.mark.soak("test_8_sets_over_both_families")
 @pytest.mark.timeout(2400)
 async def test_22_more_sets_over_both_families(lab: Lab) -> None:
     await run_sets(lab, seeds(1008, 22))

@@ -81,7 +81,6 @@ async def test_upgrade_from_first_release_with_controller_first_keeps_traffic(tm
         assert [row for row in cluster.lab.status()["processes"] if "node-2" in row["name"]] == []
 
 
-@pytest.mark.soak
 @needs(release.V0_1_0)
 async def test_upgrade_from_0_1_0_with_agents_first_keeps_traffic_and_flows(tmp_path: Path) -> None:
     async with released_cluster(tmp_path / "installation", release.V0_1_0, "--flows") as cluster:
@@ -89,6 +88,7 @@ async def test_upgrade_from_0_1_0_with_agents_first_keeps_traffic_and_flows(tmp_
         await there_and_back(cluster, AGENT, CONTROLLER)
 
 
+@pytest.mark.core
 @needs(release.V0_2_0)
 async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_pools(tmp_path: Path) -> None:
     options = ["--flows", "--feature-gates=SecondaryNetwork=true,AntreaIPAM=true"]

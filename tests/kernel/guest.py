@@ -26,7 +26,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 INSIDE = "ANTREA_KERNEL_GUEST"  # in the environment of what runs in the guest
 INHERITED = ("PYTHONPATH", "ANTREA_SEED", "CI", "OPTIONAL_TIERS", "XDG_CACHE_HOME", "ANTREA_BENCHMARK_SMOKE")
 MEMORY = "2G"
-TIME_LIMIT = 3600.0  # seconds for all of a guest's life
+TIME_LIMIT = 7200.0  # seconds for the whole tier; each test has its own limit in the guest
 GRACE = 5.0
 
 Report = dict[str, Any]  # nodeid, outcome (passed, failed, skipped), text, seconds

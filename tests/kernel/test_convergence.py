@@ -7,7 +7,7 @@ import pytest
 from tests.convergence.cluster import running_cluster
 from tests.convergence.scenario import ENCRYPTED, Scenario
 
-pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(1200)]
 
 
 @pytest.mark.parametrize("scenario", ENCRYPTED, ids=str)

@@ -10,7 +10,7 @@ from tests.e2e import routedegress
 from tests.kernel.encrypted import Cluster
 from tests.support.lab import running_lab
 
-pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
 
 
 @pytest.fixture(scope="module")

@@ -208,7 +208,6 @@ def test_without_charon_packets_have_its_keys_or_are_dropped_and_counted(cluster
     )
 
 
-@pytest.mark.soak
 def test_the_containers_of_the_overlay_ipsec_certificates(cluster: Cluster) -> None:
     cluster.configure("node-1", tunnelType="gre")
     runs_in_containers(cluster, "ipsec-certificates", "ESP", "IPsec")
@@ -234,7 +233,6 @@ def test_the_containers_of_the_overlay_ipsec(cluster: Cluster) -> None:
     runs_in_containers(cluster, "ipsec", "ESP", "IPsec")
 
 
-@pytest.mark.soak
 def test_a_new_key_is_rolled_out_pod_by_pod_while_the_old_one_carries(cluster: Cluster) -> None:
     cluster.configure(**PSK_IN_GRE)
     cluster.established()
@@ -246,7 +244,6 @@ def test_a_new_key_is_rolled_out_pod_by_pod_while_the_old_one_carries(cluster: C
         wait_until(lambda: reaches(cluster.a, cluster.b.ips[0]), timeout=PATIENCE)
 
 
-@pytest.mark.soak
 def test_an_agent_without_a_key_ends_and_says_why(cluster: Cluster) -> None:
     cluster.configure(**PSK_IN_GRE)
     with cluster.agent_with_key("node-2", "") as agent:
@@ -254,7 +251,6 @@ def test_an_agent_without_a_key_ends_and_says_why(cluster: Cluster) -> None:
         assert "IPsec has no pre-shared key: ANTREA_IPSEC_PSK is empty" in cluster.log("node-2")
 
 
-@pytest.mark.soak
 def test_an_agent_that_finds_no_pod_ranges_ends_and_lets_no_pod_out(cluster: Cluster) -> None:
     cluster.configure(**PSK_IN_GRE)
     cluster.api(lambda client: client.delete(CONFIG_MAPS.path("kubeadm-config", "kube-system")))
@@ -266,7 +262,6 @@ def test_an_agent_that_finds_no_pod_ranges_ends_and_lets_no_pod_out(cluster: Clu
         cluster.api(lambda client: apply.apply_all(client, [kubeadm_config(cluster.lab.directory.facts())]))
 
 
-@pytest.mark.soak
 def test_esp_in_udp_with_vxlan(cluster: Cluster) -> None:
     cluster.configure(tunnelType="vxlan", ipsec={"udpEncapsulation": True}, **MULTICAST)
     carries_whole_packets(cluster, "ESP in UDP")
@@ -333,7 +328,6 @@ def test_a_connection_outlives_wireguards_key_vswitchd_and_the_agent(cluster: Cl
     assert key() == second
 
 
-@pytest.mark.soak
 def test_the_containers_of_the_overlay_wireguard(cluster: Cluster) -> None:
     cluster.configure("node-1", **WIREGUARD)
     runs_in_containers(cluster, "wireguard", "WireGuard", "WireGuard")

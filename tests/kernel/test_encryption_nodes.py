@@ -10,7 +10,7 @@ from tests.kernel.encrypted import reaches, talking
 from tests.kernel.test_encryption import carries_whole_packets
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
 
 
 def has_keys_for(cluster: encrypted.Cluster, peer: str) -> bool:

@@ -34,12 +34,10 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
 
-@pytest.mark.soak
 def test_requests_of_annotated_pods(lab: Lab, world: World, collector: Collector) -> None:
     shared.test_requests_of_annotated_pods(lab, world, collector)
 
 
-@pytest.mark.soak
 def test_requests_of_connections_that_share_a_source_port(
     lab: Lab, world: World, collector: Collector
 ) -> None:
@@ -60,7 +58,6 @@ def test_requests_of_connections_that_share_a_source_port(
         wait_until(lambda: all(len(exported(port)) == 2 for port in ports), timeout=120)
 
 
-@pytest.mark.soak
 def test_export_resumes_after_an_agent_restart(lab: Lab, world: World, collector: Collector) -> None:
     shared.test_connections_around_an_agent_restart_are_exported_once_with_their_rule(lab, world, collector)
 

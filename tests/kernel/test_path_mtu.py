@@ -11,7 +11,7 @@ from tests.kernel.encrypted import Cluster, answers, connect
 from tests.support.lab import running_lab
 from tests.support.pathmtu import narrowed, wait_for_status
 
-pytestmark = [pytest.mark.kernel, pytest.mark.soak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
 
 SETTINGS = {
     "ipsec-geneve": {},

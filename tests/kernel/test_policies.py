@@ -25,10 +25,12 @@ from tests.e2e.test_cases import (  # noqa: F401
 pytestmark = pytest.mark.kernel
 
 
+@pytest.mark.core
 async def test_without_policies_every_pod_reaches_every_pod(arena: Arena) -> None:
     assert await arena.disagreements([("TCP", 80), ("UDP", 80), ("SCTP", 80)]) == []
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     "seed", [2000, 2001, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(2002, 2020))]
 )

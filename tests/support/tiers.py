@@ -21,7 +21,7 @@ MARKERS = {
     "kernel": ("kernel",),
     "cluster": ("cluster",),
     "failover": ("failover",),
-    "runners": ("runners",),
+    "runners": ("runners", "index"),
     "kubernetes": ("kubernetes", "image"),
     "packets": ("packets",),
     "scenarios": ("lab", "soak"),

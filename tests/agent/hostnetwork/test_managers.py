@@ -10,6 +10,7 @@ import os
 import shlex
 import shutil
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -25,7 +26,7 @@ from tests.agent.hostnetwork.network import ALLOWED, NODE, PEER, REMOTE, Network
 from tests.support.ovs import run
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.lab, pytest.mark.soak, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 START_BUS = """
 for directory in /run /var/log; do mount -n -t tmpfs none $directory; done
@@ -86,15 +87,22 @@ def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def machine(net: Network, unpacked: Path, tmp_path: Path) -> Iterator[Machine]:
+def host() -> Iterator[Path]:
+    """Yield the directory for the host's /proc. A socket below ``tmp_path`` would exceed the length limit."""
+    with tempfile.TemporaryDirectory() as directory:
+        yield Path(directory)
+
+
+@pytest.fixture
+def machine(net: Network, unpacked: Path, host: Path) -> Iterator[Machine]:
     command = net.node.command("unshare", "--mount", "sh", "-ec", START_BUS, "sh", str(unpacked))
     with subprocess.Popen(command, stdout=subprocess.PIPE) as bus:
         try:
             assert bus.stdout
             assert bus.stdout.readline()
-            (tmp_path / "proc").mkdir()
-            (tmp_path / "proc/1").symlink_to(f"/proc/{bus.pid}")
-            net.firewall = Firewall(tmp_path)
+            (host / "proc").mkdir()
+            (host / "proc/1").symlink_to(f"/proc/{bus.pid}")
+            net.firewall = Firewall(host)
             yield Machine(bus.pid)
         finally:
             bus.terminate()
@@ -130,7 +138,7 @@ def test_ufw(net: Network, machine: Machine, backend: str) -> None:
     net.assert_forwards(True)
 
 
-def test_firewalld(net: Network, machine: Machine, tmp_path: Path) -> None:
+def test_firewalld(net: Network, machine: Machine, host: Path) -> None:
     assert net.reconcile() == []
     with machine.firewalld():
         net.assert_forwards(False)
@@ -162,7 +170,7 @@ def test_firewalld(net: Network, machine: Machine, tmp_path: Path) -> None:
         assert net.reconcile(None) == net.reconcile() == []
         assert machine.run("firewall-cmd --get-zone-of-interface=antrea-gw0") == "trusted"
 
-        net.firewall = Firewall(tmp_path, asymmetric_ipv6=True)
+        net.firewall = Firewall(host, asymmetric_ipv6=True)
         assert "IPv6_rpfilter=no" in net.reconcile()[0]
         machine.run("rm /run/dbus/system_bus_socket")
         assert net.reconcile(None)[0].startswith("Cannot configure firewalld")
@@ -197,9 +205,9 @@ def test_firewalld_stays_open_to_nodes_after_a_reload_and_during_a_join(
 
 
 def test_firewalld_filter_that_drops_egress_replies_is_reported(
-    net: Network, machine: Machine, tmp_path: Path
+    net: Network, machine: Machine, host: Path
 ) -> None:
-    net.firewall = Firewall(tmp_path, egress=True)
+    net.firewall = Firewall(host, egress=True)
     net.node.run("sysctl", "net.ipv4.conf.eth0.rp_filter=2")
     with machine.firewalld():
         assert_repaired(net)

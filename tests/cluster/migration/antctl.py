@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from apis.antrea.migration import LABEL
+from apis.antrea.migration import LABEL, Stage
 from tests.cluster.cluster import Cluster
 from tests.cluster.migration.probes import PROGRAMS
 from tests.deploy.image import NAME
@@ -41,6 +41,16 @@ def killed_after(cluster: Cluster, when: int | str, steps: Path, *arguments: str
     assert is_killed or done.returncode == 0, done.stdout + done.stderr
     print(f"killed after: {steps.read_text().splitlines()[-1][:200]}" if is_killed else done.stdout)
     return is_killed
+
+
+def kill_in_both_directions(cluster: Cluster, *arguments: str, first: Stage = Stage.STOPPED) -> None:
+    """Kill a migration, its resumption and its rollback, each while a Node moves. Finish the rollback."""
+    for stage in (first, Stage.STARTING):
+        assert killed_after(cluster, json.dumps(stage), cluster.directory / "halfway", *arguments)
+    rollback = ("--rollback", "--yes", UNCHECKED)
+    assert killed_after(cluster, json.dumps(Stage.PREVIOUS), cluster.directory / "halfway-back", *rollback)
+    release_lock(cluster)
+    migrate(cluster, *rollback)
 
 
 def migrate_with_kills(cluster: Cluster, *arguments: str) -> None:

@@ -14,6 +14,7 @@ from tests.cluster.migration.antctl import (
     UNCHECKED,
     get,
     kill_and_roll_back,
+    kill_in_both_directions,
     migrate,
     migrate_with_kills,
     roll_back_with_kills,
@@ -95,7 +96,13 @@ def test_rollback_restores_the_plugin(cluster: Cluster, probes: Probes) -> None:
     assert_only_calico_is_left(cluster, probes)
 
 
-@pytest.mark.soak
+def test_killed_migration_resumes_and_rolls_back(cluster: Cluster, probes: Probes) -> None:
+    probes.recreate_restarted()
+    kill_in_both_directions(cluster, *START, UNCHECKED, "--yes")
+    assert_only_calico_is_left(cluster, probes)
+
+
+@pytest.mark.soak("test_killed_migration_resumes_and_rolls_back")
 def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
     probes.recreate_restarted()
     migrate_with_kills(cluster, *START, UNCHECKED, "--yes")
@@ -104,7 +111,7 @@ def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, pro
     assert_only_calico_is_left(cluster, probes)
 
 
-@pytest.mark.soak
+@pytest.mark.soak("test_killed_migration_resumes_and_rolls_back")
 @pytest.mark.timeout(7200)
 def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
     for count in itertools.count(1):

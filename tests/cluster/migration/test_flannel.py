@@ -15,6 +15,7 @@ from tests.cluster.migration.antctl import (
     UNCHECKED,
     get,
     kill_and_roll_back,
+    kill_in_both_directions,
     killed_after,
     migrate,
     migrate_with_kills,
@@ -24,7 +25,7 @@ from tests.cluster.migration.antctl import (
 from tests.cluster.migration.probes import POLICY, Probes
 from tests.support import periods
 
-pytestmark = [pytest.mark.cluster, pytest.mark.soak, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(3600)]
 
 NODES = ["node-1", "node-2", "node-3"]
 START = [IMAGE, "--set=ovsDatapathType=netdev", *(f"--set={each}" for each in periods.ASSIGNMENTS)]
@@ -161,6 +162,15 @@ def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Pr
     assert_only_flannel_is_left(cluster)
 
 
+def test_killed_migration_resumes_and_rolls_back(cluster: Cluster, probes: Probes) -> None:
+    allow_evictions(cluster)
+    probes.recreate_restarted()
+    kill_in_both_directions(cluster, *START, UNCHECKED, "--network-policies=stage")
+    probes.wait_until_connected()
+    assert_only_flannel_is_left(cluster)
+
+
+@pytest.mark.soak("test_killed_migration_resumes_and_rolls_back")
 def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, probes: Probes) -> None:
     allow_evictions(cluster)
     probes.recreate_restarted()
@@ -171,6 +181,7 @@ def test_killed_at_each_step_it_resumes_in_both_directions(cluster: Cluster, pro
     assert_only_flannel_is_left(cluster)
 
 
+@pytest.mark.soak("test_killed_migration_resumes_and_rolls_back")
 @pytest.mark.timeout(14400)
 def test_killed_at_each_step_it_rolls_back(cluster: Cluster, probes: Probes) -> None:
     allow_evictions(cluster)
