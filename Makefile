@@ -6,18 +6,20 @@ PYTEST_ARGS ?=
 export PYTHONDONTWRITEBYTECODE :=
 # Tiers run concurrently, so each has its own cache of failed tests. tools/tiers sets PYTEST_OUTPUT.
 PYTEST = $(PY) -m pytest -o cache_dir=.pytest_cache/$@ $(PYTEST_OUTPUT)
-# With SOAK=1, a tier includes its soak tests.
-TIER = $(PYTEST) --tier $@ $(if $(SOAK),,-m "not soak")
+# With SOAK=1, a tier includes its soak tests. With PART=N, it runs only its tests of the core and of that part.
+# PART counts only on the command line, so that an unrelated environment variable cannot leave tests out.
+PART =
+TIER = $(PYTEST) --tier $@ $(if $(SOAK),,-m "not soak") $(if $(PART),--part '$(PART)')
 # Tests that share a file or a lab stay on one worker. They run in name order; otherwise files with a few long tests
 # would be left to a single worker at the end.
 WORKERS = --dist loadgroup --no-loadscope-reorder -n
 # The longest tiers start first, so that no core is idle at the end.
 FIRST_TIERS = unit lint types docs packets
-OTHER_TIERS = kernel scenarios cluster kubernetes daemons runners failover
+OTHER_TIERS = cluster kernel scenarios kubernetes daemons runners failover
 
 .PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
 	coverage lab vm conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
-	generate lock bench clean
+	durations generate lock bench clean
 
 demo:
 	@[ "$$(uname -s) $$(id -u)" = "Linux 0" ] || { \
@@ -37,6 +39,10 @@ test-rest: all-tools
 
 test-all: all-tools
 	@tools/tiers $(FIRST_TIERS) $(OTHER_TIERS)
+
+# Records how long each test file took in the last `make test-rest`, which divides the parts again.
+durations: setup
+	$(PY) -m tests.support.durations $(wildcard $(OTHER_TIERS:%=.test-logs/%.xml))
 
 # Virtual machines, soak tests and outside suites, one at a time. This takes hours.
 release-check: all-tools

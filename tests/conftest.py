@@ -20,6 +20,7 @@ pytest_plugins = [
     "tests.support.reports",
     "tests.support.suricata",
     "tests.support.tiers",
+    "tests.support.parts",  # imports the previous one
     "tests.support.virtualtime",
 ]
 

@@ -18,7 +18,7 @@ jobs:
       matrix:
         tier: [lint, types, docs, unit, packets, daemons, scenarios, failover, runners, kernel, kubernetes, cluster]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     # The tests need root on Debian 12, and create network namespaces, cgroups and overlay mounts.
     container:
       image: debian:12

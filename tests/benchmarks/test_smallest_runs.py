@@ -115,6 +115,7 @@ RUN_ELSEWHERE = {
     "tests.compat.names": "tests/compat/test_released_names.py",
     "tests.kernel.kernel": "tools/setup",
     "tests.kubernetes.binaries": "tools/setup",
+    "tests.support.durations": "tests/tools/test_parts.py",
 }
 
 
