@@ -11,28 +11,35 @@ import json
 import os
 import socket
 import subprocess
+from ipaddress import ip_network
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 from pyroute2 import IPRoute
 
 from agent import config
 from agent.container import prerequisites
+from agent.container.clean_node import own_links
 from agent.container.install_cni import PLUGIN, has_datapath
 from agent.container.links import is_ovs_port, list_links
+from agent.container.migration import cniconfig, plugins
+from agent.container.overlaps import find_overlaps
 from agent.core.cni.runtimecheck import configurations
 from agent.core.nodes import requirements
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS
 from agent.host.ports import is_in_use
 from agent.host.transport import MissingPrerequisite, find_transport
+from apis.antrea.migration import ClusterNetwork
 from runtime.errors import ConfigurationError
 from runtime.version import VERSION
 
 HOST = Path("/host")
 MAX_FILES = 8
+MAX_OVERLAPS = 3
 MAX_REPORT = 4096  # bytes in a termination message
 # By the prefix of their names. These plugins may run outside of Pods, as in k3s, and keep their routes.
 _DEVICES = {"flannel": "Flannel", "kube-bridge": "kube-router", "vxlan.calico": "Calico", "cilium_": "Cilium"}
@@ -40,7 +47,7 @@ _DEVICES = {"flannel": "Flannel", "kube-bridge": "kube-router", "vxlan.calico": 
 
 def other_plugins(directory: Path, root: Path = Path("/")) -> dict[str, str]:
     """Return the main plugin of each CNI configuration that is not Antrea's, by file name."""
-    found = ((name, plugins[0]) for name, plugins in configurations(root, str(directory.absolute())))
+    found = ((name, types[0]) for name, types in configurations(root, str(directory.absolute())))
     return dict(islice((each for each in found if each[1] not in (PLUGIN, "loopback")), MAX_FILES))
 
 
@@ -113,6 +120,16 @@ def _inspect_transport(settings: config.Settings, report: dict[str, Any]) -> Non
             report["missing"].append(f"{error} Change the setting, or configure the device.")
 
 
+def _inspect_ranges(
+    host: Path, conf_dir: str, settings: config.Settings, cluster: ClusterNetwork, report: dict[str, Any]
+) -> None:
+    own = own_links(list_links(), (settings.config.host_gateway, settings.config.ovs_bridge))
+    bridges = cniconfig.previous_bridges(host, report.get("confDir", conf_dir))
+    ignored = {*own, *plugins.devices_of(cluster.plugin, bridges), *cluster.devices}
+    pods, services = (list(map(ip_network, each)) for each in (cluster.pod_ranges, cluster.service_ranges))
+    report["overlaps"] = list(islice(find_overlaps(pods, services, ignored), MAX_OVERLAPS))
+
+
 def _links() -> list[str]:
     return [name for _, name in socket.if_nameindex()]
 
@@ -138,9 +155,12 @@ def encode(report: dict[str, Any]) -> str:
     default=f"/{CONFIGURATIONS}",
     help="the CNI configuration directory, if it is not detected",
 )
+@click.option(
+    "--network", envvar="ANTREA_CLUSTER_NETWORK", default="{}", help="the cluster's address ranges, in JSON"
+)
 @click.option("--host", default=str(HOST), show_default=True, help="where the host's root is mounted")
 @click.option("--output", default="/dev/termination-log", show_default=True)
-def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -> None:
+def main(settings: str, installed: str, conf_dir: str, host: str, output: str, network: str = "{}") -> None:
     """Report this Node's CNI directories and plugins, and what an agent with these settings would lack."""
     report: dict[str, Any] = {
         "version": VERSION,
@@ -156,6 +176,9 @@ def main(settings: str, installed: str, conf_dir: str, host: str, output: str) -
         _inspect_ports(parsed, installed, report)
         _inspect_device_names(parsed, report)
         _inspect_transport(parsed, report)
+        _inspect_ranges(
+            Path(host), conf_dir, parsed, msgspec.json.decode(network, type=ClusterNetwork), report
+        )
         Path(output).write_text(encode(report))
-    except (ConfigurationError, OSError, subprocess.SubprocessError) as error:
+    except (ConfigurationError, OSError, ValueError, subprocess.SubprocessError) as error:
         raise click.ClickException(str(error)) from error

@@ -1,9 +1,11 @@
-"""The marks that ``antctl migrate`` puts on Nodes while it replaces another network plugin."""
+"""The data that antctl gives to Nodes while it installs antrea-py or replaces another network plugin."""
 
 from __future__ import annotations
 
 import enum
 from typing import Final
+
+import msgspec
 
 LABEL: Final = "node.antrea.io/migration"  # a Stage; absent on a Node that only the previous plugin has used
 # An annotation: the previous plugin keeps routes to all Nodes' Pods on this Node.
@@ -22,3 +24,12 @@ class Stage(enum.StrEnum):
 
 WITH_AGENT: Final = (Stage.STARTING, Stage.CHECKING, Stage.MOVED)
 WITH_TUNNELS: Final = (Stage.CHECKING, Stage.MOVED)  # other agents may send packets to this Node's agent
+
+
+class ClusterNetwork(msgspec.Struct, frozen=True, rename="camel"):
+    """The address ranges that no network of a host may overlap, except on the previous plugin's devices."""
+
+    pod_ranges: tuple[str, ...] = ()
+    service_ranges: tuple[str, ...] = ()
+    plugin: str = ""  # its known devices are exempt
+    devices: tuple[str, ...] = ()  # further ones, which the user has named

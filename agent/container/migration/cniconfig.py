@@ -6,11 +6,13 @@ Functions raise OSError, and ValueError for an invalid configuration.
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from pathlib import Path
 
 from agent.container import hostplugins
 from agent.container.install_cni import CHAINED
-from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from agent.container.migration.plugins import DEFAULT_BRIDGE
+from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories, resolve_in_root
 from runtime import userfiles
 from runtime.files import replace_file
 
@@ -66,6 +68,24 @@ def restore_others(host: Path) -> None:
             saved.unlink()
         else:
             saved.replace(original)
+
+
+def previous_bridges(host: Path, directory: str = CONFIGURATIONS) -> set[str]:
+    """Return the Linux bridges that the previous plugin's configuration names, even if it is disabled."""
+    bridges = set()
+    with suppress(OSError, LookupError, ValueError, TypeError, AttributeError, userfiles.UserFileError):
+        first = min(
+            path.name
+            for path in resolve_in_root(host, directory).iterdir()
+            if path.name.removesuffix(SAVED).endswith(_SUFFIXES)
+            and path.name not in (OVERRIDE, CONFLIST, CHAINED)
+        )
+        document = json.loads(userfiles.read(resolve_in_root(host, f"{directory}/{first}")))
+        for plugin in document.get("plugins", [document]):
+            settings = plugin.get("delegate", {}) if plugin["type"] == "flannel" else plugin
+            if settings.get("type", "bridge") == "bridge":
+                bridges.add(str(settings.get("bridge") or DEFAULT_BRIDGE))
+    return bridges
 
 
 def _configurations(host: Path) -> list[Path]:

@@ -19,12 +19,15 @@ import click
 from agent.container import upstream
 from agent.container.clean_node import RUN_DIR
 from agent.container.migration import cniconfig, ping, plugins, sandboxes
+from agent.container.migration.undo import undone_if_disconnected
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, bin_directories
 from agent.net.model import IPNetwork
 
 _SYNC_TIMEOUT = 120.0  # seconds for the agent to put its rules in force
 _RELEASE_TIMEOUT = 5.0  # seconds for an agent to release an Egress IP
+_TERMINATION_LOG = Path("/dev/termination-log")
+_MAX_REPORTED = 50  # items in a termination message
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +36,7 @@ class Node:
     gateway: str
     bridge: str
     pod_cidrs: list[IPNetwork]  # of the whole cluster
+    api_servers: tuple[str, ...] = ()  # URLs
 
 
 class _Steps(click.Group):
@@ -50,12 +54,27 @@ class _Steps(click.Group):
 @click.option("--gateway", required=True, help="hostGateway")
 @click.option("--bridge", required=True, help="ovsBridge")
 @click.option("--pod-cidr", "pod_cidrs", multiple=True, help="a range of the Nodes' Pod CIDRs; repeatable")
+@click.option(
+    "--api-server",
+    "api_servers",
+    envvar="ANTREA_API_SERVERS",  # antctl uses the environment, which an earlier image ignores
+    multiple=True,
+    metavar="URL",
+    help="undo a step after which this server is unreachable; repeatable",
+)
 @click.pass_context
-def main(context: click.Context, host: str, gateway: str, bridge: str, pod_cidrs: tuple[str, ...]) -> None:
+def main(
+    context: click.Context,
+    host: str,
+    gateway: str,
+    bridge: str,
+    pod_cidrs: tuple[str, ...],
+    api_servers: tuple[str, ...] = (),
+) -> None:
     """Run steps of antctl migrate on this Node."""
     # The command of an antctl that was killed may still run. The lock lasts until this process ends.
     fcntl.flock(os.open(Path(host, CONFIGURATIONS), os.O_RDONLY), fcntl.LOCK_EX)
-    context.obj = Node(Path(host), gateway, bridge, [ip_network(each) for each in pod_cidrs])
+    context.obj = Node(Path(host), gateway, bridge, [ip_network(each) for each in pod_cidrs], api_servers)
 
 
 @main.command("check-space")
@@ -86,32 +105,48 @@ def _stop_pods(node: Node, only_pools: bool, annotation: str) -> None:
 
     if (runtime := containerruntime.find(node.host / "proc")) is None:
         raise click.ClickException("Pods can be restarted only with containerd or CRI-O")
-    cniconfig.refuse_new_pods(node.host)
-    sandboxes.stop(runtime, is_selected)
+    with undone_if_disconnected(node.api_servers) as undo:
+        undo.callback(
+            _allow_new_pods, node.host, (node.host / CONFIGURATIONS / cniconfig.OVERRIDE).is_symlink()
+        )
+        cniconfig.refuse_new_pods(node.host)
+        sandboxes.stop(runtime, is_selected)
 
 
 @main.command("start-pods")
 @click.option("--with-antrea", is_flag=True, help="override other plugins' configurations")
 @click.pass_obj
 def _start_pods(node: Node, with_antrea: bool) -> None:
-    """Let the container runtime create sandboxes again."""
-    (cniconfig.use_antrea if with_antrea else cniconfig.remove_override)(node.host)
+    """Let the container runtime create sandboxes again, and report others' routes in the Pod CIDRs."""
+    _report(plugins.foreign_routes(node.pod_cidrs, node.gateway))
+    _allow_new_pods(node.host, with_antrea)
+
+
+def _allow_new_pods(host: Path, with_antrea: bool) -> None:
+    (cniconfig.use_antrea if with_antrea else cniconfig.remove_override)(host)
+
+
+def _report(items: list[str]) -> None:
+    if _TERMINATION_LOG.exists():  # kubelet creates it
+        _TERMINATION_LOG.write_text(" ".join(items[:_MAX_REPORTED]))
 
 
 @main.command("remove-bridges")
 @click.pass_obj
 def _remove_bridges(node: Node) -> None:
     """Delete the previous plugin's bridge."""
-    plugins.remove_bridges(node.pod_cidrs)
+    plugins.remove_bridges(node.pod_cidrs, cniconfig.previous_bridges(node.host), node.api_servers)
 
 
 @main.command("remove-plugin")
 @click.option("--name", required=True)
 @click.option("--pool", "pools", multiple=True, metavar="CIDR", help="one of Calico's; repeatable")
+@click.option("--device", "devices", multiple=True, metavar="NAME", help="one of the plugin's; repeatable")
 @click.pass_obj
-def _remove_plugin(node: Node, name: str, pools: tuple[str, ...]) -> None:
+def _remove_plugin(node: Node, name: str, pools: tuple[str, ...], devices: tuple[str, ...]) -> None:
     """Remove the previous plugin's network state, and disable its configuration."""
-    plugins.remove(name, node.pod_cidrs, [ip_network(each, strict=False) for each in pools], node.gateway)
+    ranges = [ip_network(each, strict=False) for each in pools]
+    plugins.remove(name, node.pod_cidrs, ranges, node.gateway, devices, node.api_servers)
     cniconfig.disable_others(node.host)
 
 
@@ -126,7 +161,7 @@ def _restore_plugin(node: Node) -> None:
 @click.option("--address", "addresses", multiple=True)
 def _ping(addresses: tuple[str, ...]) -> None:
     """Check that Pods respond, and write the addresses of the others to the termination message."""
-    Path("/dev/termination-log").write_text(" ".join(ping.unreachable(list(map(ip_address, addresses)))[:50]))
+    _report(ping.unreachable(list(map(ip_address, addresses))))
 
 
 @main.command("release-egress-ips")

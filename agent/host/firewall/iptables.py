@@ -131,6 +131,10 @@ class Backend(NamedTuple):
             raise OSError(f"{self.program} cannot read the table {name}: remove {min(chains)} with nft")
         self._restore(name, _removal(table, chains))
 
+    def reinsert(self, chains: Set[str], before: FilterTable, name: str = "filter") -> None:
+        """Undo ``remove``, given the table as it was. Other programs' changes since then are kept."""
+        self._restore(name, _reinsertion(self.read(name), before, chains))
+
     def _restore(self, table: str, commands: Iterable[str]) -> bool:
         if lines := list(commands):
             self.run("-restore", "--noflush", "--wait=5", lines=(f"*{table}", *lines, "COMMIT", ""))
@@ -244,6 +248,17 @@ def _removal(table: FilterTable, chains: Set[str]) -> Iterator[str]:
             if chain not in chains:
                 yield from (f"-D {chain} {rule}" for rule in rules if _target(rule) in chains)
         yield from (f"{command} {chain}" for command in ("-F", "-X") for chain in present)
+
+
+def _reinsertion(table: FilterTable, before: FilterTable, chains: Set[str]) -> Iterator[str]:
+    yield from (f":{chain} - [0:0]" for chain in sorted(chains))
+    for chain, rules in before.rules.items():
+        if chain in chains:
+            yield from (f"-A {chain} {rule}" for rule in rules)
+        elif chain in table.rules:
+            jumps = [(at, rule) for at, rule in enumerate(rules) if _target(rule) in chains]
+            for length, (at, rule) in enumerate(jumps, len(table.rules[chain])):
+                yield f"-I {chain} {min(at, length) + 1} {rule}"
 
 
 def _target(rule: str) -> str:

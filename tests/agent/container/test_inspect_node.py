@@ -104,3 +104,37 @@ def test_long_report_fits_in_a_termination_message_with_all_findings() -> None:
     text = encode({"missing": ["x" * 900] * 15, "unchecked": []})
     assert len(text) <= MAX_REPORT
     assert len(json.loads(text)["missing"]) == 15
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("device", "kind", "address", "overlap"),
+    [
+        ("eth0", "veth", "192.168.1.10/24", "Pod range 192.168.0.0/23"),
+        ("eth0", "veth", "192.168.9.10/16", "Pod range 192.168.0.0/23"),
+        ("eth0", "veth", "fd00:1::a/64", "Pod range fd00:1::/63"),
+        ("eth0", "veth", "10.0.0.5/8", "Service range 10.96.0.0/12"),
+        ("eth0", "veth", "192.168.2.10/24", ""),
+        ("docker0", "bridge", "192.168.0.1/24", "Pod range 192.168.0.0/23"),
+        ("vpn0", "bridge", "192.168.0.7/32", "Pod range 192.168.0.0/23"),
+        ("kube-ipvs0", "bridge", "10.96.0.1/32", ""),
+        ("veth12ab", "veth", "192.168.0.1/32", ""),
+        ("cni0", "bridge", "192.168.0.1/24", ""),
+        ("flannel.1", "bridge", "192.168.0.0/32", ""),
+        ("antrea-gw0", "bridge", "192.168.0.1/24", ""),
+        ("named", "bridge", "192.168.0.1/24", ""),
+    ],
+)
+def test_report_names_a_network_of_the_host_that_overlaps_a_range(
+    tmp_path: Path, device: str, kind: str, address: str, overlap: str
+) -> None:
+    (directory := tmp_path / "etc/cni/net.d").mkdir(parents=True)
+    (directory / "10-flannel.conflist.antrea-saved").write_text('{"plugins": [{"type": "flannel"}]}')
+    network = {"podRanges": ["192.168.0.0/23", "fd00:1::/63"], "serviceRanges": ["10.96.0.0/12"]}
+    network |= {"plugin": "Flannel", "devices": ["named"]}
+    setup = f'ip link add {device} type {kind}; ip address add {address} dev {device}; exec "$@"'
+    inspect = [sys.executable, "-c", "from agent.container.inspect_node import main; main()"]
+    flags = [f"--host={tmp_path}", f"--output={tmp_path}/report", f"--network={json.dumps(network)}"]
+    subprocess.run(["unshare", "--net", "sh", "-ec", setup, "sh", *inspect, *flags], check=True)
+    expected = [f"the {overlap} overlaps {address} of the device {device}"] if overlap else []
+    assert json.loads((tmp_path / "report").read_text())["overlaps"] == expected
