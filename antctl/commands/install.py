@@ -102,6 +102,13 @@ def _install(session: Session, platform: str | None, **options: Any) -> None:
     help="the DaemonSet of a plugin that antctl does not recognize",
 )
 @click.option(
+    "--device",
+    "devices",
+    multiple=True,
+    metavar="NAME",
+    help="a network device of the previous plugin that antctl does not recognize; repeatable",
+)
+@click.option(
     "--set",
     "assignments",
     multiple=True,
@@ -130,6 +137,7 @@ def _migrate(
     yes: bool,
     network_policies: str | None,
     daemon_set: tuple[str, ...],
+    devices: tuple[str, ...],
     **options: Any,
 ) -> None:
     """Print a plan to replace the cluster's network plugin with antrea-py, and carry it out.
@@ -146,13 +154,13 @@ def _migrate(
     if options["wait"] <= 0:
         raise CommandError("--wait must be longer than zero")
     installing = (options[name] for name in ("image", "assignments", "cni_bin_dirs", "cni_conf_dir"))
-    if rollback and (any(installing) or network_policies or daemon_set):
+    if rollback and (any(installing) or network_policies or daemon_set or devices):
         raise CommandError(
-            "--rollback takes no --image, --set, --cni-bin-dir, --cni-conf-dir, --network-policies or "
-            "--daemon-set"
+            "--rollback takes no --image, --set, --cni-bin-dir, --cni-conf-dir, --network-policies, "
+            "--daemon-set or --device"
         )
     chosen = Options(flows=False, skip_node_checks=False, take_ownership=True, no_wait=False, **options)
-    request = migrator.Request(chosen, names, rollback, yes, network_policies or "", daemon_set)
+    request = migrator.Request(chosen, names, rollback, yes, network_policies or "", daemon_set, devices)
     migrator.migrate(
         session, request, migrator.Terminal(functools.partial(click.echo, nl=False), _progress, _ask)
     )

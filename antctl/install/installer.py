@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from antctl.errors import CommandError
 from antctl.install import (
+    addresses,
     connectivity,
     existing,
     handover,
@@ -26,6 +27,7 @@ from antctl.install.hosts import Hosts
 from antctl.install.kube import AGENT, CONFIG, Kube, Object, Progress, abbreviate
 from antctl.install.settings import Settings
 from antctl.session import Session
+from apis.antrea.migration import ClusterNetwork
 from client import kubeconfigfile
 
 ADMISSION_POLICIES_SINCE = (1, 30)
@@ -48,6 +50,8 @@ class Options:
     platform: str = ""
     allow_version_mismatch: bool = False
     skip_connectivity_check: bool = False
+    previous_plugin: str = ""  # in a migration, the plugin whose devices may have Pod addresses
+    previous_devices: Sequence[str] = ()  # further devices of that plugin
 
 
 class Prepared(NamedTuple):
@@ -226,13 +230,25 @@ def _check_and_choose(
             "replaced. Omit --no-wait and --dry-run, "
             "or follow docs/operations/upgrade.md#leave-the-userspace-datapath."
         )
+    ranges, is_upgrade = addresses.Ranges(kube, settings), not (is_new or becomes_primary or replacing)
+    if not options.skip_node_checks:
+        preflight.check_ranges(ranges, not is_upgrade, progress)
     if options.dry_run or options.skip_node_checks:
         progress("Not checking the image, or the Nodes' CNI directories, kernels, ports and kube-proxy.")
         return
 
+    network = ClusterNetwork(
+        tuple(addresses.collapse(ranges.pods)),
+        tuple(addresses.collapse(ranges.services)),
+        options.previous_plugin,
+        tuple(options.previous_devices),
+    )
+
     def inspect() -> preflight.Reports:
         conf_dir = hosts.effective_conf_dir
-        return preflight.inspect_nodes(kube, image, current, options.wait, progress, settings, conf_dir)
+        return preflight.inspect_nodes(
+            kube, image, current, options.wait, progress, settings, conf_dir, network
+        )
 
     reports, inspected = inspect(), settings.data()
     if not options.allow_version_mismatch:
@@ -241,6 +257,7 @@ def _check_and_choose(
         replacing(reports)
     if becomes_primary:
         preflight.check_cni_files(reports, hosts.platform, hosts.effective_conf_dir)
+    preflight.check_host_networks(reports, not is_upgrade, progress)
     hosts.detect(reports)
     bin_dirs = " and ".join(hosts.effective_bin_dirs)
     progress(f"Using {bin_dirs} for CNI plugins, and {hosts.effective_conf_dir} for their configuration")

@@ -48,6 +48,7 @@ class Record(msgspec.Struct, rename="camel", kw_only=True):
     cni_bin_dirs: list[str] = []
     cni_conf_dir: str = ""
     stages_policies: bool = False
+    devices: list[str] = []  # those that the user has named as the previous plugin's
     moved: list[str] = []  # Nodes whose label says so, unless they have lost it
     kept: list[str] = []  # the API paths of the objects that upstream's controller had created
     needed: list[str] = []  # the API paths of the objects without which the previous plugin cannot restart

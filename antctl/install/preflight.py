@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from contextlib import suppress
 from typing import TypedDict
 
 import msgspec
-import yaml
 
 from antctl.checks.cluster import OLDEST
 from antctl.errors import CommandError
+from antctl.install import addresses
 from antctl.install.existing import Existing, agent_pod_spec
 from antctl.install.hosts import CONF_DIR
 from antctl.install.kube import AGENT, CONFIG, CORE, Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.install.pods import NodeCommand, is_unreachable
 from antctl.install.settings import FILES, Settings
-from antctl.lookup import url_of
+from apis.antrea.migration import ClusterNetwork
 from client.resources import EGRESSES
 
 # Plugins that are not listed here are found by their files on the Nodes.
@@ -58,6 +57,7 @@ class _Report(_EarlierReport, total=False):
     confDir: str
     missing: list[str]
     unchecked: list[str]
+    overlaps: list[str]
 
 
 class NodeCheckFailed(CommandError):
@@ -161,6 +161,32 @@ def check_requirements(reports: Reports, progress: Progress) -> None:
         )
 
 
+def check_ranges(ranges: addresses.Ranges, is_fatal: bool, progress: Progress) -> None:
+    """Check that no Pod or Service range contains the address of a Node or of an API server."""
+    if not ranges.services:
+        progress("Not checked: whether the Service range overlaps a host's network, because it is unknown")
+    _report_overlaps(ranges.overlaps(), addresses.OVERLAP_REMEDY, is_fatal, progress)
+
+
+def check_host_networks(reports: Reports, is_fatal: bool, progress: Progress) -> None:
+    """Check that no device of a Node is in a network that overlaps a Pod or Service range."""
+    if older := [node for node, report in reports.items() if "overlaps" not in report]:
+        progress(f"Not checked on {abbreviate(older)}: overlapping networks, because the image is too old")
+    found = [f"on {abbreviate(nodes)}, {text}" for text, nodes in _by_message(reports, "overlaps").items()]
+    remedy = (
+        f"{addresses.OVERLAP_REMEDY} If the device belongs to another network plugin, delete it, or name it "
+        "with antctl migrate --device."
+    )
+    _report_overlaps(found, remedy, is_fatal, progress)
+
+
+def _report_overlaps(found: list[str], remedy: str, is_fatal: bool, progress: Progress) -> None:
+    if found and is_fatal:
+        raise NodeCheckFailed(f"{abbreviate(found, 3)}. Nothing was changed. {remedy}")
+    if found:
+        progress(f"Warning: {abbreviate(found, 3)}. {remedy}")
+
+
 def require_known_runtimes(reports: Reports) -> None:
     if unknown := [node for node, report in reports.items() if "confDir" not in report]:
         raise CommandError(
@@ -217,6 +243,7 @@ def inspect_nodes(
     progress: Progress,
     settings: Settings | None = None,
     conf_dir: str = CONF_DIR,
+    network: ClusterNetwork | None = None,
 ) -> Reports:
     """Run inspect_node on every reachable Node. This also pulls the image before any Pod is replaced."""
     nodes = kube.linux_nodes()
@@ -226,6 +253,8 @@ def inspect_nodes(
     progress(f"Checking {len(names)} Node(s) with the image {image}")
     stored = Settings(existing.get(CONFIG, {}).get("data", {}))
     environment = {"ANTREA_SETTINGS": (settings or stored).data()[FILES["agent"]], "CNI_CONF_DIR": conf_dir}
+    if network:
+        environment["ANTREA_CLUSTER_NETWORK"] = msgspec.json.encode(network).decode()
     if AGENT in existing:
         environment["ANTREA_INSTALLED_SETTINGS"] = stored.data()[FILES["agent"]] or "{}"
     secrets = agent_pod_spec(existing).get("imagePullSecrets", ())
@@ -270,19 +299,10 @@ def choose_service_proxy(kube: Kube, settings: Settings, reports: Reports, progr
         progress("Handling all Services in Antrea, because the cluster has no kube-proxy")
         settings.set("antreaProxy.proxyAll", True)
     if not settings.get("kubeAPIServerOverride"):
-        url = _api_server_url(kube)
+        if not (urls := addresses.api_server_urls(kube)):
+            raise CommandError(
+                "without kube-proxy, Nodes need the API server's address: add --set kubeAPIServerOverride=https://HOST:PORT"
+            )
+        url = urls[0]
         progress(f"Nodes will reach the Kubernetes API at {url} (kubeAPIServerOverride)")
         settings.set("kubeAPIServerOverride", url)
-
-
-def _api_server_url(kube: Kube) -> str:
-    """Prefer the address that kubeadm gives to joining Nodes. The user's kubeconfig may name a local port."""
-    with suppress(LookupError, TypeError, yaml.YAMLError):
-        published = kube.get("/api/v1/namespaces/kube-public/configmaps/cluster-info")["data"]["kubeconfig"]
-        return str(yaml.safe_load(published)["clusters"][0]["cluster"]["server"])
-    with suppress(LookupError, TypeError):
-        found = kube.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes")
-        return url_of(found["endpoints"][0]["addresses"][0], found["ports"][0]["port"])
-    raise CommandError(
-        "without kube-proxy, Nodes need the API server's address: add --set kubeAPIServerOverride=https://HOST:PORT"
-    )

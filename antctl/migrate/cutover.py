@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from antctl.errors import CommandError
 from antctl.install import preflight
 from antctl.install.kube import abbreviate, condition
-from antctl.migrate import drain, objects, policies
+from antctl.migrate import dependencies, drain, objects, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
 from apis.antrea.migration import Stage
@@ -27,6 +27,8 @@ class CutOver(Replacement):
             "Remove the plugin's devices, routes and firewall rules, and start the agents.",
         ]
         plan.add_checked_step("Restart the Pods with new addresses")
+        if devices := ", ".join(self.record.devices):
+            plan.notes.append(f"These devices lose their addresses and routes in the Pod CIDRs: {devices}.")
         self._describe_pause(plan, nodes)
         policies.describe_foreign(self.kube, plan)
         if plugin in _USES_EBPF:
@@ -53,6 +55,7 @@ class CutOver(Replacement):
         pods = drain.pod_network_pods(self.kube)
         plan.add_pods(pods, lambda _: False)
         plan.losses.append("All Pod traffic pauses, on all Nodes at once, until the Pods have restarted.")
+        dependencies.describe_api_access(self.kube, plan, pods)
         if budgets := drain.exceeded_budgets(self.kube.items(drain.BUDGETS), pods):
             plan.losses.append(f"That exceeds these PodDisruptionBudgets: {', '.join(budgets)}.")
         if down := sorted(self.nodes.by_name.keys() - self.nodes.reachable()):
@@ -79,12 +82,19 @@ class CutOver(Replacement):
         pools = [
             f"--pool={each['spec']['cidr']}" for each in (objects.instances(self.kube, crd) if crd else ())
         ]
-        removal = ["remove-bridges", "remove-plugin", f"--name={self.record.plugin}", *pools]
+        devices = [f"--device={name}" for name in self.record.devices]
+        removal = ["remove-bridges", "remove-plugin", f"--name={self.record.plugin}", *pools, *devices]
         self.commands.steps(nodes, "stop-pods", *removal)
 
     def complete_move(self, nodes: list[str]) -> None:
         self._clear_network_unavailable(nodes)
-        self.commands.steps(nodes, "start-pods")
+        routes = self.commands.steps(nodes, "start-pods")
+        if affected := [name for name in nodes if routes[name]]:
+            self.progress(
+                f"Warning: other routes in the Pod CIDRs remain on {abbreviate(affected)}, such as those to "
+                f"{abbreviate(routes[affected[0]].split())}. They can take traffic away from Pods. If they "
+                f"belong to {self.record.plugin}, delete them or reboot the Nodes."
+            )
 
     def _clear_network_unavailable(self, nodes: list[str]) -> None:
         """Calico sets this condition when it stops, which would keep Pods off the Node for good."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from antctl.install import installer
 from antctl.install.kube import annotation
 from antctl.migrate import daemonsets, policies
 from antctl.migrate.plan import Plan
@@ -30,7 +29,7 @@ class Flannel(Replacement):
             "Open connections from a Node to other Nodes' Pods, such as those through a NodePort, can "
             "break when Flannel is removed, because their source is the address of flannel.1."
         )
-        if installer.settings_for(self.options, self.installed()).encryption != "none":
+        if self.planned_settings().encryption != "none":
             plan.obstacles.append("Flannel's Nodes cannot decrypt traffic: turn on encryption afterwards.")
         if nodes:
             policies.describe_ignored(self.kube, plan)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from antctl.errors import CommandError
-from antctl.install import connectivity, existing, health, manifests, status
+from antctl.install import addresses, connectivity, existing, health, installer, manifests, status
 from antctl.install.existing import Existing
 from antctl.install.installer import Options, Prepared
 from antctl.install.kube import (
@@ -26,7 +26,9 @@ from antctl.install.kube import (
 from antctl.install.migration import Phase, Record
 from antctl.install.plan import apply as apply_objects
 from antctl.install.pods import is_unreachable
+from antctl.install.settings import Settings
 from antctl.migrate import daemonsets, drain, objects
+from antctl.migrate.dependencies import WebhookCheck
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
@@ -56,6 +58,7 @@ class Method(ABC):
         self.timeout = run.options.wait
         self.nodes = Nodes(run.kube)
         self.commands = NodeCommands(run.kube, self.nodes, self.timeout)
+        self._webhooks = WebhookCheck(run.kube, self.nodes, run.record.saved.values(), self.one_at_a_time)
 
     # Hooks for the plan.
 
@@ -64,6 +67,9 @@ class Method(ABC):
 
     @abstractmethod
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None: ...
+
+    def planned_settings(self) -> Settings:
+        return installer.settings_for(self.options, self.installed())
 
     def order(self, nodes: Sequence[str]) -> list[str]:
         """Sort Nodes for moving. Those with taints, such as the control plane's, come last."""
@@ -140,13 +146,18 @@ class Method(ABC):
         """Move the selected Nodes, or all, including those that join meanwhile."""
         move, verb = (self._move, "Moving") if forward else (self._return, "Returning")
         while pending := self.pending(selected, forward):
-            batches = [[name] for name in pending] if self.one_at_a_time else [pending]
+            batches = self._batches(pending)
             for number, batch in enumerate(batches, 1):
                 self.progress(f"{verb} {abbreviate(batch)} ({number}/{len(batches)})")
                 if batch := self.nodes.reread(batch):
                     self._require_reachable(batch)
+                    self._webhooks.require(batch, min(self.timeout, _SETTLE_TIMEOUT))
                     move(batch)
             self.nodes.refresh()
+
+    def _batches(self, nodes: Sequence[str]) -> list[list[str]]:
+        """Return the groups of Nodes that lose their Pod network together."""
+        return [[name] for name in nodes] if self.one_at_a_time else [list(nodes)]
 
     def _move(self, batch: list[str]) -> None:
         at = functools.partial(self.nodes.at, among=batch)
@@ -215,6 +226,16 @@ class Method(ABC):
         self.record.enter(self.kube, Phase.MOVING)
 
     # Checks.
+
+    def describe_overlaps(self, plan: Plan) -> None:
+        """Add the address ranges with which the agents would cut hosts off."""
+        if found := addresses.Ranges(self.kube, self.planned_settings()).overlaps():
+            plan.obstacles.append(
+                f"Address ranges overlap: {abbreviate(found, 3)}. {addresses.OVERLAP_REMEDY}"
+            )
+
+    def describe_webhooks(self, plan: Plan, nodes: Sequence[str]) -> None:
+        self._webhooks.describe(plan, self._batches(nodes))
 
     def require_health(self) -> None:
         report = status.wait(self.kube, self.timeout, self.progress, policies=False)

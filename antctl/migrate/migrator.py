@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
@@ -27,6 +28,7 @@ from apis.antrea.migration import Stage
 from runtime.interrupts import ending_in_order
 
 _METHODS: dict[str, type[Method]] = {"upstream": Upstream, "flannel": Flannel, "cut-over": CutOver}
+_DEVICE = re.compile(r"\w[\w.@-]{0,14}", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,7 @@ class Request:
     confirmed: bool = False
     network_policies: str = ""  # stage, enforce, or empty to ask
     daemon_sets: Sequence[str] = ()
+    devices: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +79,7 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
         installer.check_image(options.image)
     Hosts().override(options.cni_bin_dirs, options.cni_conf_dir)  # which validates them
     _check_policy_flag(request.network_policies, record, is_new)
+    _add_devices(request.devices, record)
     method = _METHODS[record.method](Run(kube, record, options, terminal.progress))
     nodes = _pending(method, request) if record.phase is Phase.MOVING else []
     moved = f"{len(method.nodes.at(Stage.MOVED))} of {len(method.nodes.by_name)} Nodes have moved"
@@ -90,6 +94,9 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
             "Apply the changed flags, which can restart the controller and the moved Nodes' agents."
         )
     method.describe(plan, nodes)
+    method.describe_webhooks(plan, nodes)
+    if method.nodes.at("", among=nodes):
+        method.describe_overlaps(plan)
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
     if is_new and (plan.closed_connections or request.network_policies):
@@ -133,6 +140,7 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     )
     if record.phase is not Phase.RESTORING:
         method.describe_rollback(plan, nodes)
+        method.describe_webhooks(plan, nodes)
     if nodes and not kube.get(AGENT):
         command = "install" if record.phase is Phase.COMPLETE else f"migrate --nodes {nodes[0]}"
         plan.obstacles.append(f"The DaemonSet antrea-agent is missing. Restore it with antctl {command}.")
@@ -227,6 +235,14 @@ def _check_policy_flag(choice: str, record: Record, is_new: bool) -> None:
             "--network-policies cannot change the first run's answer: annotate the policies instead "
             "(docs/tasks/staged-policies.md)"
         )
+
+
+def _add_devices(devices: Sequence[str], record: Record) -> None:
+    if devices and record.method != "cut-over":
+        raise CommandError(f"--device: antctl knows the devices of {record.plugin}, so omit the flag")
+    if invalid := [name for name in devices if not _DEVICE.fullmatch(name)]:
+        raise CommandError(f"--device: {invalid[0][:100]!r} is not a device name. Write one name per flag")
+    record.devices = list(dict.fromkeys((*record.devices, *devices)))
 
 
 def _present(plan: Plan, request: Request, terminal: Terminal, asks: bool) -> bool:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from antctl.errors import CommandError
-from antctl.install import existing
+from antctl.install import addresses, existing
 from antctl.install.hosts import Hosts
 from antctl.install.kube import AGENT, CONFIG, Kube, abbreviate
 from antctl.install.settings import Settings
@@ -39,6 +40,10 @@ class NodeCommands:
     def _run(self, nodes: Sequence[str], words: Sequence[str], step: str) -> dict[str, str]:
         installed = {path: self._kube.get(path) for path in (AGENT, CONFIG)}
         command = privileged_command(existing.image(installed), words, Hosts.read(installed), installed)
+        servers = [self.settings().get("kubeAPIServerOverride") or "", *addresses.api_server_urls(self._kube)]
+        command = replace(
+            command, environment={**command.environment, "ANTREA_API_SERVERS": " ".join(servers)}
+        )
         results = command.run(self._kube, nodes, self._timeout)
         if results.errors:
             error = next(iter(results.errors.values())).removeprefix("Error: ")

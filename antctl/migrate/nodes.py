@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 
 from antctl.errors import CommandError
+from antctl.install.addresses import collapse
 from antctl.install.kube import Kube, Object, abbreviate, annotation, name_of
 from antctl.install.migration import stage_of
 from antctl.install.pods import is_unreachable
@@ -73,11 +73,4 @@ class Nodes:
 
     def pod_ranges(self) -> list[str]:
         """Return the Nodes' Pod CIDRs, with adjacent ones joined."""
-        cidrs = [
-            ip_network(cidr, strict=False)
-            for node in self.by_name.values()
-            for cidr in node["spec"].get("podCIDRs", ())
-        ]
-        ipv4 = collapse_addresses(cidr for cidr in cidrs if isinstance(cidr, IPv4Network))
-        ipv6 = collapse_addresses(cidr for cidr in cidrs if isinstance(cidr, IPv6Network))
-        return [*map(str, ipv4), *map(str, ipv6)]
+        return collapse(cidr for node in self.by_name.values() for cidr in node["spec"].get("podCIDRs", ()))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from antctl.install import installer, preflight
 from antctl.install.installer import Prepared
@@ -23,7 +24,7 @@ class Replacement(Method):
     def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
         if not self.record.installed:
             plan.steps.append("Install antrea-py's controller.")
-        settings = installer.settings_for(self.options, self.installed())
+        settings = self.planned_settings()
         if settings.chained:
             plan.obstacles.append("networkPolicyOnly keeps the installed plugin: use antctl install instead.")
         without_cidr = [name for name, node in self.nodes.by_name.items() if not node["spec"].get("podCIDR")]
@@ -62,7 +63,10 @@ class Replacement(Method):
             )
 
     def prepare(self) -> Prepared:
-        return installer.prepare(self.kube, self.options, self.installed(), self.progress, self.check_reports)
+        options = replace(
+            self.options, previous_plugin=self.record.plugin, previous_devices=self.record.devices
+        )
+        return installer.prepare(self.kube, options, self.installed(), self.progress, self.check_reports)
 
     def check_reports(self, reports: preflight.Reports) -> None:
         preflight.require_known_runtimes(reports)

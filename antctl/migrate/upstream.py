@@ -29,6 +29,7 @@ from antctl.install.kube import (
     poll,
 )
 from antctl.install.migration import PREVIOUS, RECORD, is_renamed
+from antctl.install.settings import Settings
 from antctl.install.uninstaller import CREATED_BY_CONTROLLER
 from antctl.migrate import daemonsets, egress, objects, upstream_features
 from antctl.migrate.method import Method, Run, error_of
@@ -124,6 +125,9 @@ class Upstream(Method):
             )
         if self._recreation.is_needed:
             self.describe_drain(plan, nodes, self._is_recreated)
+
+    def planned_settings(self) -> Settings:
+        return self.commands.settings()
 
     def order(self, nodes: Sequence[str]) -> list[str]:
         """The owners of Egress IPs come last, so that an address usually changes Nodes once."""

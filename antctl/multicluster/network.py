@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from ipaddress import IPv4Network, ip_network
 
 from antctl.errors import CommandError
-from antctl.install.kube import CONFIG, REQUEST_TIMEOUT, Kube, Object
-from antctl.session import status_message
+from antctl.install.addresses import probe_service_range
+from antctl.install.kube import CONFIG, Kube, Object
 from apis.multicluster.details import ClusterDetails
-from client.resources import AGENT_INFOS, NODES, SERVICE_CIDRS, SERVICES
+from client.resources import AGENT_INFOS, NODES, SERVICE_CIDRS
 from computation.clusterset.peers import Cluster, Networks
 
 _DEFAULT_PORTS = {"geneve": 6081, "vxlan": 4789}
@@ -44,17 +43,7 @@ def _ipv4(texts: Iterable[str]) -> Networks:
 def _service_ranges(kube: Kube, namespace: str) -> Networks:
     if found := kube.get(SERVICE_CIDRS.path("kubernetes")):
         return _ipv4(found["spec"]["cidrs"])
-    # Before Kubernetes 1.33, only the error for an address outside the range reveals it.
-    spec = {"clusterIP": "0.0.0.0", "ipFamilies": ["IPv4"], "ports": [{"port": 1}]}
-    body = {"metadata": {"generateName": "antctl-"}, "spec": spec}
-    response = kube.session.request(
-        SERVICES.path(namespace=namespace),
-        {"dryRun": "All"},
-        method="POST",
-        body=body,
-        silence=REQUEST_TIMEOUT,
-    )
-    return _ipv4(re.findall(r"valid IPs is ([\d.]+/\d+)", status_message(response)))
+    return _ipv4(probe_service_range(kube, namespace))
 
 
 def _tunnel(kube: Kube) -> ClusterDetails:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 
 import pytest
 import pytest_asyncio
 
+from antctl.install.kube import Kube
+from antctl.main import run
+from antctl.mode import current
+from antctl.session import Session
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.reused import ReusedCluster
 
@@ -41,3 +45,21 @@ async def shared_cluster(_reused: ReusedCluster) -> AsyncIterator[Cluster]:
     Its client belongs to the loop of the file: mark such tests ``asyncio(loop_scope="module")``."""
     async with _reused.turn() as lent:
         yield lent
+
+
+@pytest.fixture
+def kube(cluster: Cluster) -> Kube:
+    return Kube(Session(current(), str(cluster.kubeconfig)))
+
+
+@pytest.fixture
+def plan(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+    """Run ``antctl migrate --dry-run``, and return what it prints."""
+
+    def call(*arguments: str, fails: bool = False) -> str:
+        code = run(["antctl", "-k", str(cluster.kubeconfig), "migrate", "--dry-run", *arguments])
+        output = "".join(capsys.readouterr())
+        assert code == int(fails), output
+        return output
+
+    return call

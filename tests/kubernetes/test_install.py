@@ -32,8 +32,6 @@ from antctl.install.kube import (
 from antctl.install.pods import RUN_LABEL
 from antctl.install.settings import Settings
 from antctl.main import run
-from antctl.mode import current
-from antctl.session import Session
 from runtime.version import VERSION
 from tests.deploy import helm
 from tests.deploy.test_helm import essence, rendered
@@ -60,11 +58,6 @@ def antctl(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Antctl:
         return out + err if fails else out
 
     return call
-
-
-@pytest.fixture
-def kube(cluster: Cluster) -> Kube:
-    return Kube(Session(current(), str(cluster.kubeconfig)))
 
 
 def patch(cluster: Cluster, name: str, change: Any, namespace: str = "kube-system") -> None:

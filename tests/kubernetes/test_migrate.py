@@ -16,53 +16,16 @@ from antctl.main import run
 from antctl.migrate import detection, lock
 from antctl.migrate.egress import EgressPools
 from antctl.migrate.nodes import Nodes
-from antctl.mode import current
-from antctl.session import Session
 from apis.antrea.migration import LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from tests.cluster.migration import plugins, upstream_objects
 from tests.cluster.migration.egress_owners import EGRESS, POOL
 from tests.kubernetes.cluster import Cluster
+from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
 Plan = Callable[..., str]
-FLANNEL = {"flannel.alpha.coreos.com/backend-type": "vxlan"}
-
-
-@pytest.fixture
-def kube(cluster: Cluster) -> Kube:
-    return Kube(Session(current(), str(cluster.kubeconfig)))
-
-
-@pytest.fixture
-def plan(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Plan:
-    def call(*arguments: str, fails: bool = False) -> str:
-        code = run(["antctl", "-k", str(cluster.kubeconfig), "migrate", "--dry-run", *arguments])
-        output = "".join(capsys.readouterr())
-        assert code == int(fails), output
-        return output
-
-    return call
-
-
-def add_node(kube: Kube, name: str, annotations: dict = {}, cidr: str = "", system: str = "linux") -> None:  # noqa: B006
-    metadata = {"name": name, "annotations": annotations, "labels": {"kubernetes.io/os": system}}
-    metadata["labels"]["kubernetes.io/hostname"] = name
-    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
-    kube.create("/api/v1/nodes", {"metadata": metadata, "spec": {"podCIDR": cidr}, "status": ready})
-
-
-def add_daemon_set(kube: Kube, name: str) -> None:
-    pod = {
-        "containers": [{"name": "a", "image": "a"}],
-        "volumes": [{"name": "a", "hostPath": {"path": "/etc/cni/net.d"}}],
-    }
-    spec = {
-        "selector": {"matchLabels": {"app": name}},
-        "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
-    }
-    kube.create("/apis/apps/v1/namespaces/kube-system/daemonsets", {"metadata": {"name": name}, "spec": spec})
 
 
 def test_second_run_is_refused_while_the_first_renews_the_lease(

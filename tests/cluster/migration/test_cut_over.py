@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -40,6 +41,7 @@ kind: PodDisruptionBudget
 metadata: {name: apps}
 spec: {minAvailable: 1, selector: {matchLabels: {role: app}}}
 """
+POOL = '{"spec": {"cidr": "%s"}}'
 CALICO_IS_DOWN = '{"status": {"conditions": [{"type": "NetworkUnavailable", "status": "True"}]}}'
 
 
@@ -77,6 +79,15 @@ def test_it_lists_the_plugins_own_policies_and_stops(cluster: Cluster, probes: P
     assert "antrea" not in cluster.kubectl("get", "configmaps,crds,leases", "-A")
 
 
+def test_it_refuses_a_pod_cidr_that_overlaps_a_network_of_a_host(cluster: Cluster, probes: Probes) -> None:
+    machine = cluster.nodes[1].machine
+    machine.shell("ip link add docker0 type bridge; ip address add 10.10.255.1/16 dev docker0")
+    output = migrate(cluster, *START, "--yes", fails=True)
+    machine.shell("ip link delete docker0")
+    assert re.search(r"on node-2, the Pod range \S+ overlaps 10.10.255.1/16 of the device docker0", output)
+    assert "antrea" not in cluster.kubectl("get", "configmaps,crds,leases", "-A")
+
+
 def test_cut_over_restarts_the_sandboxes_of_the_same_pods(cluster: Cluster, probes: Probes) -> None:
     pods = uids(cluster)
     cluster.kubectl("patch", "node/node-2", "--subresource=status", "-p", CALICO_IS_DOWN)
@@ -100,6 +111,24 @@ def test_killed_migration_resumes_and_rolls_back(cluster: Cluster, probes: Probe
     probes.recreate_restarted()
     kill_in_both_directions(cluster, *START, UNCHECKED, "--yes")
     assert_only_calico_is_left(cluster, probes)
+
+
+def test_node_that_loses_the_api_undoes_the_step_and_can_be_rolled_back(
+    cluster: Cluster, probes: Probes
+) -> None:
+    probes.recreate_restarted()
+    api = get(cluster, "endpointslices", "--field-selector=metadata.name=kubernetes")[0]
+    route, machine = f"{api['endpoints'][0]['addresses'][0]}/32", cluster.nodes[1].machine
+    cluster.kubectl("patch", "ippools.crd.projectcalico.org/default", "--type=merge", "-p", POOL % route)
+    machine.shell(f"ip route add {route} dev eth0 proto bird; ip route add blackhole {route} metric 9")
+    output = migrate(cluster, *START, UNCHECKED, "--yes", fails=True)
+    assert "failed on node-2: the Node lost its connection to the Kubernetes API" in output
+    migrate(cluster, "--rollback", "--yes", UNCHECKED)
+    assert_only_calico_is_left(cluster, probes)
+    machine.shell(f"ip route delete blackhole {route} metric 9; ip route delete {route}")
+    cluster.kubectl(
+        "patch", "ippools.crd.projectcalico.org/default", "--type=merge", "-p", POOL % "10.10.0.0/16"
+    )
 
 
 @pytest.mark.soak("test_killed_migration_resumes_and_rolls_back")

@@ -1,0 +1,97 @@
+"""Check that a resume and a rollback do not depend on the Pod network that a migration interrupts."""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from urllib.parse import urlsplit
+
+from antctl.errors import CommandError
+from antctl.install import manifests
+from antctl.install.kube import CONTROLLER, CORE, DAEMON_SETS, Kube, Object, abbreviate, name_of, poll
+from antctl.migrate import webhooks
+from antctl.migrate.nodes import Nodes
+from antctl.migrate.objects import qualified
+from antctl.migrate.plan import Plan
+
+_CONNECT_DIRECTLY = "Use a kubeconfig that connects to kube-apiserver directly."
+
+
+class WebhookCheck:
+    """Finds blocking admission webhooks. ``saved`` are the previous plugin's objects. Raises CommandError."""
+
+    def __init__(self, kube: Kube, nodes: Nodes, saved: Iterable[Object], one_at_a_time: bool) -> None:
+        self._kube, self._nodes, self._one_at_a_time = kube, nodes, one_at_a_time
+        own = manifests.own_objects([manifests.BASE, *manifests.OPTIONAL])
+        self._workloads = [own[path] for path in (CONTROLLER, *DAEMON_SETS)]
+        self._workloads += [obj for obj in saved if obj.get("kind") in ("DaemonSet", "Deployment")]
+
+    def describe(self, plan: Plan, batches: Sequence[list[str]]) -> None:
+        """Add the webhooks to the plan. The Nodes of a batch lose their Pod network together."""
+        for hook in self._find(name for batch in batches for name in batch):
+            if batch := next(filter(hook.stops_with, batches), None):
+                plan.obstacles.append(self._error(hook, batch))
+            elif hook.nodes is None and not self._one_at_a_time:
+                plan.losses.append(
+                    f"A resume and a rollback need the admission webhook {hook.name} ({hook.configuration}). "
+                    "Its address is outside the Pod network, but antctl cannot tell whether it works while "
+                    "all Pods are stopped. If in doubt, set its failurePolicy to Ignore."
+                )
+
+    def require(self, batch: list[str], timeout: float) -> None:
+        """Check again before Nodes move. Waits for a replica that starts after another Node's drain."""
+        blocking: list[webhooks.Webhook] = []
+
+        def is_safe() -> bool:
+            blocking[:] = [hook for hook in self._find(batch) if hook.stops_with(batch)]
+            return not blocking
+
+        if not poll(is_safe, timeout if self._one_at_a_time else 0):
+            raise CommandError(self._error(blocking[0], batch))
+
+    def _find(self, names: Iterable[str]) -> list[webhooks.Webhook]:
+        nodes = [self._nodes.by_name[name] for name in names]
+        return (
+            webhooks.find(self._kube, list(webhooks.needed_writes(nodes, self._workloads))) if nodes else []
+        )
+
+    def _error(self, hook: webhooks.Webhook, batch: list[str]) -> str:
+        remedy = "Start a replica on another Node, or set" if self._one_at_a_time else "Set"
+        return (
+            f"The admission webhook {hook.name} fails closed, and would have no ready Pod while the Pod "
+            f"network is down on {abbreviate(batch)}. It would block writes to "
+            f"{abbreviate(list(hook.resources))}, which both a resume and a rollback need. {remedy} its "
+            f"failurePolicy to Ignore until the migration ends: kubectl edit {hook.configuration}"
+        )
+
+
+def describe_api_access(kube: Kube, plan: Plan, stopped_pods: Iterable[Object]) -> None:
+    """Add to the plan whatever would disconnect antctl from the Kubernetes API when these Pods stop."""
+    url, hostname = kube.session.endpoint().url, socket.gethostname()
+    own = [pod for pod in stopped_pods if (pod["spec"].get("hostname") or name_of(pod)) == hostname]
+    if own and "KUBERNETES_SERVICE_HOST" in os.environ:
+        plan.obstacles.append(
+            f"antctl runs in the Pod {qualified(own[0])}, which would stop. Run it outside the Pod network."
+        )
+    elif urlsplit(url).path.startswith("/k8s/clusters/"):
+        plan.obstacles.append(
+            "antctl connects through Rancher's agent Pod, which would stop, so it could neither resume nor "
+            f"roll back. {_CONNECT_DIRECTLY}"
+        )
+    elif _uses_another_ca(kube):
+        plan.losses.append(
+            f"{url} is not verified with the cluster's own CA, so it may be a proxy. If it needs a Pod of "
+            f"this cluster, as Teleport does, antctl can neither resume nor roll back. {_CONNECT_DIRECTLY}"
+        )
+
+
+def _uses_another_ca(kube: Kube) -> bool:
+    published = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    bundle = kube.get(f"{CORE}/configmaps/kube-root-ca.crt").get("data", {}).get("ca.crt")
+    with suppress(ValueError, TypeError, ssl.SSLError):
+        published.load_verify_locations(cadata=bundle)
+    tls, own = kube.session.endpoint().tls, set(published.get_ca_certs(binary_form=True))
+    return bool(own) and own.isdisjoint(tls.get_ca_certs(binary_form=True) if tls else ())
