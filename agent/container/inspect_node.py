@@ -125,7 +125,7 @@ def _inspect_ranges(
 ) -> None:
     own = own_links(list_links(), (settings.config.host_gateway, settings.config.ovs_bridge))
     bridges = cniconfig.previous_bridges(host, report.get("confDir", conf_dir))
-    ignored = {*own, *plugins.devices_of(cluster.plugin, bridges), *cluster.devices}
+    ignored = own | plugins.devices_of(cluster.plugin, bridges, cluster.devices)
     pods, services = (list(map(ip_network, each)) for each in (cluster.pod_ranges, cluster.service_ranges))
     report["overlaps"] = list(islice(find_overlaps(pods, services, ignored), MAX_OVERLAPS))
 

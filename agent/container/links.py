@@ -19,6 +19,12 @@ def kind_of(link: Mapping[str, Any]) -> str:
     return str(link.get("linkinfo", {}).get("info_kind", ""))
 
 
+def address_of(entry: Mapping[str, Any]) -> str:
+    """Return an entry of ``ip address`` in the syntax of that command."""
+    peer = f" peer {entry['address']}" if "address" in entry else ""
+    return f"{entry['local']}{peer}/{entry['prefixlen']}"
+
+
 def is_ovs_port(name: str, links: Mapping[str, Any]) -> bool:
     """Return whether a device can be an internal port. On the userspace datapath, these are tap devices."""
     info = links[name].get("linkinfo", {})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from ipaddress import ip_network
 
-from agent.container.links import ip, kind_of
+from agent.container.links import address_of, ip, kind_of
 from agent.net.model import IPNetwork
 
 
@@ -17,13 +17,13 @@ def find_overlaps(
         if link["ifname"] in ignored:
             continue
         for each in link["addr_info"]:
-            address = f"{each['local']}/{each['prefixlen']}"
-            network = ip_network(address, strict=False)
+            address = address_of(each)
+            networks = [ip_network(part, strict=False) for part in address.split(" peer ")]
             ranges = {"Pod": pods, "Service": services}
-            if network.num_addresses == 1:
+            if networks[-1].num_addresses == 1:
                 del ranges["Service"]  # kube-proxy's IPVS mode and NodeLocal DNSCache assign ClusterIPs
                 if kind_of(link) == "veth":  # the CNI plugin ptp assigns the gateway to each Pod's veth
                     continue
             for kind, cidrs in ranges.items():
-                if cidr := next(filter(network.overlaps, cidrs), None):
-                    yield f"the {kind} range {cidr} overlaps {address} of the device {link['ifname']}"
+                if found := [cidr for cidr in cidrs if any(map(cidr.overlaps, networks))]:
+                    yield f"the {kind} range {found[0]} overlaps {address} of the device {link['ifname']}"

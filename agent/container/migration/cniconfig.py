@@ -12,6 +12,7 @@ from pathlib import Path
 from agent.container import hostplugins
 from agent.container.install_cni import CHAINED
 from agent.container.migration.plugins import DEFAULT_BRIDGE
+from agent.core.cni.runtimecheck import configurations
 from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories, resolve_in_root
 from runtime import userfiles
 from runtime.files import replace_file
@@ -71,20 +72,17 @@ def restore_others(host: Path) -> None:
 
 
 def previous_bridges(host: Path, directory: str = CONFIGURATIONS) -> set[str]:
-    """Return the Linux bridges that the previous plugin's configuration names, even if it is disabled."""
+    """Return the Linux bridges of the configuration in use, and Flannel's, which runs beside the agent."""
+    names = [name for name, _ in configurations(host, directory) if name != OVERRIDE]
     bridges = set()
-    with suppress(OSError, LookupError, ValueError, TypeError, AttributeError, userfiles.UserFileError):
-        first = min(
-            path.name
-            for path in resolve_in_root(host, directory).iterdir()
-            if path.name.removesuffix(SAVED).endswith(_SUFFIXES)
-            and path.name not in (OVERRIDE, CONFLIST, CHAINED)
-        )
-        document = json.loads(userfiles.read(resolve_in_root(host, f"{directory}/{first}")))
-        for plugin in document.get("plugins", [document]):
-            settings = plugin.get("delegate", {}) if plugin["type"] == "flannel" else plugin
-            if settings.get("type", "bridge") == "bridge":
-                bridges.add(str(settings.get("bridge") or DEFAULT_BRIDGE))
+    for name in names:
+        with suppress(OSError, LookupError, ValueError, TypeError, AttributeError, userfiles.UserFileError):
+            document = json.loads(userfiles.read(resolve_in_root(host, f"{directory}/{name}")))
+            for plugin in document.get("plugins", [document]):
+                if plugin["type"] == "flannel":
+                    bridges.add(str(plugin.get("delegate", {}).get("bridge") or DEFAULT_BRIDGE))
+                elif plugin["type"] == "bridge" and name == names[0]:
+                    bridges.add(str(plugin.get("bridge") or DEFAULT_BRIDGE))
     return bridges
 
 

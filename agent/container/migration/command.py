@@ -19,7 +19,7 @@ import click
 from agent.container import upstream
 from agent.container.clean_node import RUN_DIR
 from agent.container.migration import cniconfig, ping, plugins, sandboxes
-from agent.container.migration.undo import undone_if_disconnected
+from agent.container.migration.undo import reachable, undone_if_disconnected
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, bin_directories
 from agent.net.model import IPNetwork
@@ -80,7 +80,8 @@ def main(
 @main.command("check-space")
 @click.pass_obj
 def _check_space(node: Node) -> None:
-    """Fail unless the agent will have room for its files."""
+    """Fail unless the agent will have room for its files, and later steps can watch the Kubernetes API."""
+    reachable(node.api_servers)
     needs = [("run", node.host / RUN_DIR, 4), ("CNI configuration", node.host / CONFIGURATIONS, 1)]
     needs += [("CNI plugin", path, 64) for path in bin_directories(node.host)]
     for name, path, mebibytes in needs:

@@ -32,7 +32,11 @@ class Prefixes(NamedTuple):
 
 DEFAULT_BRIDGE = "cni0"  # of the CNI plugins bridge and flannel
 _FLANNEL = Prefixes(("flannel",), ("FLANNEL-",), ("flannel-",))
-_CALICO = Prefixes(("vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali"), ("cali-",), ("cali",))
+_CALICO = Prefixes(
+    ("vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali"),
+    ("cali-",),
+    ("cali4", "cali6", "calico"),
+)
 _CILIUM = Prefixes(("cilium_", "lxc_health"), ("CILIUM_", "OLD_CILIUM_"), ("cilium_",))
 PLUGINS = {
     "Flannel": _FLANNEL,
@@ -45,12 +49,12 @@ PLUGINS = {
 }
 # These devices belong to the kernel or to Open vSwitch, so they only lose addresses and routes.
 _BORROWED_DEVICES = {"Calico": ("tunl0",), "Kube-OVN": ("ovn0",), "OVN-Kubernetes": ("ovn-k8s-mp0",)}
-_ROUTE_PROTOCOLS = dict.fromkeys(("Calico", "Canal"), ("bird", "80"))  # of BIRD and of Felix
+_FELIX, _BIRD = "80", "bird"  # route protocols
 
 
-def devices_of(plugin: str, bridges: Collection[str]) -> set[str]:
-    """Return the devices on which a plugin has addresses. ``bridges`` are those of its CNI configuration."""
-    return {*_created_devices(plugin), *_BORROWED_DEVICES.get(plugin, ()), *_pod_bridges(bridges)}
+def devices_of(plugin: str, bridges: Collection[str], named: Collection[str]) -> set[str]:
+    """Return a plugin's devices, given the bridges in its configuration and the user's names."""
+    return {*_created_devices(plugin), *_borrowed_devices(plugin, named), *_pod_bridges(bridges)}
 
 
 def remove_bridges(
@@ -59,7 +63,7 @@ def remove_bridges(
     api_servers: Collection[str] = (),
 ) -> None:
     """Delete the plugin's Linux bridges that have an address in a Pod CIDR, which the gateway needs."""
-    names = _pod_bridges(bridges) & {name for name, _ in _addresses_in(pod_cidrs)}
+    names = _pod_bridges(bridges) & {name for name, _ in _addressed_in(pod_cidrs)}
     with undone_if_disconnected(api_servers) as undo, removals_recorded(undo):
         _disable_devices(names)
     remove_links(names, {})
@@ -78,12 +82,12 @@ def remove(
     ``pools`` are Calico's. ``devices`` stay, but lose their addresses and routes in the Pod ranges.
     """
     names, created = PLUGINS.get(plugin, Prefixes()), _created_devices(plugin)
-    borrowed = {*_BORROWED_DEVICES.get(plugin, ()), *devices} - {gateway}
+    borrowed = _borrowed_devices(plugin, devices) - {gateway}
     tables = [(family, table) for family, table in list_tables() if table.startswith(names.sets_and_tables)]
     with undone_if_disconnected(api_servers) as undo:
         with removals_recorded(undo):
             _disable_devices(created)
-            _clear_ranges((*pod_cidrs, *pools), borrowed, _ROUTE_PROTOCOLS.get(plugin, ()))
+            _clear_ranges((*pod_cidrs, *pools), borrowed, is_calico=plugin in ("Calico", "Canal"))
         _disable_rules(names.chains, tables, undo)
     remove_links(created, {})
     for family, table in tables:
@@ -95,7 +99,7 @@ def foreign_routes(pod_cidrs: Collection[IPNetwork], gateway: str) -> list[str]:
     """Return the destinations in the Pod CIDRs that have a route of another program than the agent."""
     return [
         route["dst"]
-        for _, route in _routes_in(pod_cidrs)
+        for route, _ in _routes_in(pod_cidrs)
         if route.get("dev") != gateway and route["protocol"] != str(PROTOCOL)
     ]
 
@@ -109,9 +113,16 @@ def _pod_bridges(names: Collection[str]) -> set[str]:
     links = list_links()
     bridges = {name for name in names if kind_of(links.get(name, {})) == "bridge"}
     with_uplink = {link.get("master") for link in links.values() if kind_of(link) != "veth"}
+    return bridges - with_uplink - _with_default_route()
+
+
+def _borrowed_devices(plugin: str, named: Collection[str]) -> set[str]:
+    return {*_BORROWED_DEVICES.get(plugin, ()), *named} - _with_default_route()
+
+
+def _with_default_route() -> set[str]:
     defaults = [route for family in ("-4", "-6") for route in ip(family, "route", "show", "default")]
-    with_default_route = {hop.get("dev") for route in defaults for hop in route.get("nexthops", [route])}
-    return bridges - with_uplink - with_default_route
+    return {hop.get("dev") for route in defaults for hop in route.get("nexthops", [route])}
 
 
 def _disable_devices(names: Collection[str]) -> None:
@@ -120,13 +131,21 @@ def _disable_devices(names: Collection[str]) -> None:
         ip("address", "flush", "dev", name)
 
 
-def _clear_ranges(cidrs: Collection[IPNetwork], devices: Collection[str], protocols: Collection[str]) -> None:
-    for family, route in _routes_in(cidrs):
-        if route["protocol"] in protocols or route.get("dev") in devices:
-            _delete_route(family, route)
-    for name, address in _addresses_in(cidrs):
+def _clear_ranges(cidrs: Collection[IPNetwork], devices: Collection[str], is_calico: bool) -> None:
+    routes = list(_routes_in(cidrs))
+    protocols = {_FELIX} if is_calico else set()
+    # Calico's BIRD adds a blackhole route for each of the Node's blocks. Without one, BIRD is the host's.
+    if is_calico and any((each.get("type"), each["protocol"]) == ("blackhole", _BIRD) for each, _ in routes):
+        protocols.add(_BIRD)
+    selectors = {
+        (cidr, "protocol", each["protocol"]) for each, cidr in routes if each["protocol"] in protocols
+    }
+    selectors |= {(cidr, "dev", each["dev"]) for each, cidr in routes if each.get("dev") in devices}
+    for cidr, key, value in selectors:
+        ip(f"-{cidr.version}", "route", "flush", "root", str(cidr), key, value)
+    for name, cidr in _addressed_in(cidrs):
         if name in devices:
-            ip("address", "delete", address, "dev", name)
+            ip("address", "flush", "dev", name, "to", str(cidr))
 
 
 def _disable_rules(chains: tuple[str, ...], tables: Collection[tuple[str, str]], undo: ExitStack) -> None:
@@ -139,26 +158,24 @@ def _disable_rules(chains: tuple[str, ...], tables: Collection[tuple[str, str]],
         undo.callback(set_dormant, family, table, False)
 
 
-def _routes_in(cidrs: Collection[IPNetwork]) -> Iterator[tuple[str, Any]]:
+def _routes_in(cidrs: Collection[IPNetwork]) -> Iterator[tuple[Any, IPNetwork]]:
+    """Yield each route of the main table that lies in one of the ranges, with that range."""
     for family in {f"-{cidr.version}" for cidr in cidrs}:
         for route in ip(family, "-details", "route"):
-            if route["dst"] != "default" and _is_within(route["dst"], cidrs):
-                yield family, route
+            if route["dst"] != "default" and (cidr := _containing(route["dst"], cidrs)):
+                yield route, cidr
 
 
-def _delete_route(family: str, route: Any) -> None:
-    device = ("dev", route["dev"]) if "dev" in route else ()
-    metric = str(route.get("metric", 0))
-    ip(family, "route", "delete", route["dst"], *device, "protocol", route["protocol"], "metric", metric)
+def _addressed_in(cidrs: Collection[IPNetwork]) -> set[tuple[str, IPNetwork]]:
+    """Return each device that has an address in one of the ranges, with that range."""
+    return {
+        (link["ifname"], cidr)
+        for link in ip("address")
+        for each in link.get("addr_info", ())
+        if (cidr := _containing(each["local"], cidrs))
+    }
 
 
-def _addresses_in(cidrs: Collection[IPNetwork]) -> Iterator[tuple[str, str]]:
-    for link in ip("address"):
-        for each in link.get("addr_info", ()):
-            if _is_within(each["local"], cidrs):
-                yield link["ifname"], f"{each['local']}/{each['prefixlen']}"
-
-
-def _is_within(text: str, cidrs: Collection[IPNetwork]) -> bool:
+def _containing(text: str, cidrs: Collection[IPNetwork]) -> IPNetwork | None:
     network = ip_network(text)
-    return any(network[0] in cidr and network[-1] in cidr for cidr in cidrs)
+    return next((cidr for cidr in cidrs if network[0] in cidr and network[-1] in cidr), None)

@@ -8,14 +8,29 @@ import subprocess
 import time
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
+from itertools import groupby
 from urllib.parse import urlsplit
 
 from agent.container.clean_node import run
-from agent.container.links import ip
+from agent.container.links import address_of, ip
+from runtime.interrupts import signals_ignored
 
 RECONNECT_TIMEOUT = 20.0  # seconds
-_CONNECT_TIMEOUT = 3.0
+_CONNECT_TIMEOUT, _INTERVAL = 3.0, 0.5
 _STATE = re.compile(r" (linkdown|dead|offload|trap|rt_offload|rt_trap)\b|(?<=\d)sec\b|\\")  # only in listings
+
+
+def reachable(api_servers: Collection[str]) -> list[str]:
+    """Return the URLs that accept connections. Raises OSError if there are URLs, and none does."""
+    deadline = time.monotonic() + RECONNECT_TIMEOUT
+    while not (found := list(filter(_accepts, api_servers))) and api_servers:
+        if time.monotonic() >= deadline:
+            raise OSError(
+                f"the Node cannot connect to the Kubernetes API at {', '.join(api_servers)}, so it could not "
+                "notice a harmful step. Repair that path, or add --set kubeAPIServerOverride=URL"
+            )
+        time.sleep(_INTERVAL)
+    return found
 
 
 @contextmanager
@@ -23,22 +38,28 @@ def undone_if_disconnected(api_servers: Collection[str]) -> Iterator[ExitStack]:
     """Yield a stack for the callbacks that undo the block.
 
     If one of the URLs accepts connections before the block but not after it, call them and raise OSError.
+    SIGTERM is ignored until then, because it could leave the Node disconnected.
     """
-    reachable = list(filter(_accepts, api_servers))
-    undo = ExitStack()
-    try:
-        yield undo
-    finally:
-        deadline = time.monotonic() + RECONNECT_TIMEOUT
-        lost = reachable
-        while (lost := [url for url in lost if not _accepts(url)]) and time.monotonic() < deadline:
-            time.sleep(0.5)
-        if lost:
-            undo.close()
-            raise OSError(
-                f"the Node lost its connection to the Kubernetes API at {lost[0]}, and has undone the step. "
-                "Give it a path to that address that does not depend on the Pod network"
-            )
+    servers, undo = reachable(api_servers), ExitStack()
+    with signals_ignored():
+        try:
+            yield undo
+        finally:
+            if lost := _wait_for(servers):
+                undo.close()
+                result = "could not restore it" if _wait_for(lost) else "has undone the step"
+                raise OSError(
+                    f"the Node lost its connection to the Kubernetes API at {lost[0]}, and {result}. "
+                    "Give it a path to that address that does not depend on the Pod network"
+                )
+
+
+def _wait_for(urls: list[str]) -> list[str]:
+    """Return the URLs that accept no connection in time."""
+    deadline = time.monotonic() + RECONNECT_TIMEOUT
+    while (urls := [url for url in urls if not _accepts(url)]) and time.monotonic() < deadline:
+        time.sleep(_INTERVAL)
+    return urls
 
 
 def _accepts(url: str) -> bool:
@@ -69,7 +90,7 @@ def _describe(family: str) -> list[str]:
     """Return the commands of ``ip`` that create the current state, in an order that the kernel accepts."""
     commands = [f"link set dev {link['ifname']} up" for link in ip("link") if "UP" in link["flags"]]
     commands += [
-        f"address add {each['local']}/{each['prefixlen']} dev {link['ifname']}{' nodad' * (family == '-6')}"
+        f"address add {address_of(each)} dev {link['ifname']}{' nodad' * (family == '-6')}"
         for link in ip(family, "address")
         for each in link["addr_info"]
         if each["scope"] != "link"
@@ -80,12 +101,18 @@ def _describe(family: str) -> list[str]:
         if "lladdr" in each
     ]
     routes = run("ip", family, "-oneline", "route", "show", "table", "all").splitlines()
-    routes.sort(key=lambda route: " via " in route)  # a gateway needs a route of its own
+    routes.sort(key=lambda route: (" via " in route, _protocol(route)))  # a gateway needs a route first
     return commands + [
         f"route append {_STATE.sub('', each)}" for each in routes if "proto kernel" not in each
     ]
 
 
+def _protocol(command: str) -> list[str]:
+    return re.findall(r" proto (\S+)", command)
+
+
 def _run_all(family: str, commands: Iterable[str]) -> None:
-    script = "".join(f"{command}\n" for command in commands)
-    subprocess.run(["ip", family, "-force", "-batch", "-"], input=script, text=True, timeout=120, check=False)
+    """Use one process for each route protocol, because iproute2 6.1 confuses their names and numbers."""
+    for _, some in groupby(commands, _protocol):
+        script = "".join(f"{command}\n" for command in some)
+        subprocess.run(["ip", family, "-force", "-batch", "-"], input=script, text=True, timeout=120)

@@ -115,8 +115,9 @@ def test_long_report_fits_in_a_termination_message_with_all_findings() -> None:
         ("eth0", "veth", "fd00:1::a/64", "Pod range fd00:1::/63"),
         ("eth0", "veth", "10.0.0.5/8", "Service range 10.96.0.0/12"),
         ("eth0", "veth", "192.168.2.10/24", ""),
-        ("docker0", "bridge", "192.168.0.1/24", "Pod range 192.168.0.0/23"),
+        ("podman0", "bridge", "192.168.0.1/24", "Pod range 192.168.0.0/23"),
         ("vpn0", "bridge", "192.168.0.7/32", "Pod range 192.168.0.0/23"),
+        ("vpn0", "bridge", "172.30.0.2 peer 192.168.1.0/24", "Pod range 192.168.0.0/23"),
         ("kube-ipvs0", "bridge", "10.96.0.1/32", ""),
         ("veth12ab", "veth", "192.168.0.1/32", ""),
         ("cni0", "bridge", "192.168.0.1/24", ""),
@@ -129,7 +130,9 @@ def test_report_names_a_network_of_the_host_that_overlaps_a_range(
     tmp_path: Path, device: str, kind: str, address: str, overlap: str
 ) -> None:
     (directory := tmp_path / "etc/cni/net.d").mkdir(parents=True)
-    (directory / "10-flannel.conflist.antrea-saved").write_text('{"plugins": [{"type": "flannel"}]}')
+    (directory / "10-antrea.conflist").write_text('{"plugins": [{"type": "antrea"}]}')
+    (directory / "10-flannel.conflist").write_text('{"plugins": [{"type": "flannel"}]}')
+    (directory / "87-podman.conflist").write_text('{"plugins": [{"type": "bridge", "bridge": "podman0"}]}')
     network = {"podRanges": ["192.168.0.0/23", "fd00:1::/63"], "serviceRanges": ["10.96.0.0/12"]}
     network |= {"plugin": "Flannel", "devices": ["named"]}
     setup = f'ip link add {device} type {kind}; ip address add {address} dev {device}; exec "$@"'

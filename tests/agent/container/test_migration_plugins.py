@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import socket
+import subprocess
+import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_network
@@ -16,6 +18,7 @@ from click.testing import CliRunner, Result
 from agent.container.migration import command, plugins, undo
 from tests.support.ovs import Namespace
 from tests.support.podnet import inside
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.lab
 
@@ -57,7 +60,7 @@ def router() -> Iterator[Namespace]:
 
 @pytest.fixture
 def api(router: Namespace, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    monkeypatch.setattr(undo, "RECONNECT_TIMEOUT", 0)
+    monkeypatch.setattr(undo, "RECONNECT_TIMEOUT", 2)
     with inside(router.path):
         server = socket.create_server((API, 6443))
     with server:
@@ -80,9 +83,11 @@ def test_networks_of_the_host_stay_although_they_are_in_the_pod_cidrs(host: Host
     host.shell(f"""{LAN}
         ip link add podman0 type bridge; ip address add 192.168.2.1/24 dev podman0
         ip route add 192.168.3.0/25 via 192.168.1.1
-        ip route add blackhole 192.168.3.128/25""")
+        ip route add blackhole 192.168.3.128/25
+        ip route add 192.168.50.0/24 via 192.168.1.1 proto bird
+        nft add table inet calibre""")
     before = host.shell(STATE)
-    assert host.remove(plugin, "--pool=192.168.0.0/16").exit_code == 0
+    assert host.remove(plugin, "--pool=192.168.0.0/16", "--device=eth0").exit_code == 0
     assert host.shell(STATE) == before
 
 
@@ -119,6 +124,7 @@ def test_calicos_state_is_removed_while_the_api_stays_reachable(host: Host, api:
         ip address add 192.168.64.1/32 dev tunl0
         ip link add vxlan.calico up type vxlan id 1 dstport 4789
         ip route add blackhole 192.168.64.0/26 proto 80
+        ip route add blackhole 192.168.65.0/26 proto bird
         ip route add 192.168.2.64/26 via 192.168.1.11 proto bird
         iptables -N cali-FORWARD; iptables -A FORWARD -j cali-FORWARD
         nft add table ip calico""")
@@ -130,13 +136,15 @@ def test_unknown_device_is_cleared_only_if_the_user_names_it(host: Host) -> None
     host.shell("""
         ip link add overlay up type vxlan id 1 dstport 4789
         ip address add 192.168.0.1/32 dev overlay; ip address add 203.0.113.1/32 dev overlay
+        ip address add 192.168.0.2 peer 192.168.0.9/32 dev overlay
+        ip address add 192.168.3.1/24 dev overlay; ip address add 192.168.3.2/24 dev overlay
         ip route add 192.168.2.0/26 dev overlay""")
 
     def remaining() -> list[str]:
         with inside(host.namespace.path):
             return plugins.foreign_routes([ip_network(PODS)], "antrea-gw0")
 
-    assert remaining() == ["192.168.2.0/26"]
+    assert remaining() == ["192.168.0.9", "192.168.2.0/26", "192.168.3.0/24"]
     assert host.remove("another CNI plugin", "--device=overlay").exit_code == 0
     assert remaining() == []
     assert host.shell("ip -4 -brief address show overlay").split()[2:] == ["203.0.113.1/32"]
@@ -145,7 +153,12 @@ def test_unknown_device_is_cleared_only_if_the_user_names_it(host: Host) -> None
 PATHS_TO_THE_API = {
     "route": """
         ip address add 192.168.1.10/24 dev eth0
+        ip route add blackhole 198.51.1.0/26 proto bird; ip route add blackhole 198.51.2.0/26 proto 80
         ip route add 198.51.100.0/24 via 192.168.1.1 proto bird""",
+    "peer": """
+        ip link set eth0 down; ip link set eth0 name wireguard.cali up
+        ip address add 192.168.1.10 peer 192.168.1.1/32 dev wireguard.cali
+        ip route add default via 192.168.1.1""",
     "device": """
         ip link set eth0 down; ip link set eth0 name wireguard.cali up
         ip address add 192.168.1.10/24 dev wireguard.cali; ip address add fd00::10/64 dev wireguard.cali nodad
@@ -174,3 +187,24 @@ def test_step_that_disconnects_the_node_from_the_api_is_undone(host: Host, api: 
     assert (host.root / "etc/cni/net.d/10-old.conflist").exists()
     with inside(host.namespace.path):
         socket.create_connection((API, 6443), timeout=60).close()
+
+
+def test_sigterm_does_not_prevent_the_undo(host: Host, api: str) -> None:
+    host.shell(PATHS_TO_THE_API["route"])
+    before = host.shell(STATE)
+    program = (
+        "from agent.container.migration import command, undo; undo.RECONNECT_TIMEOUT = 10; command.main()"
+    )
+    flags = [f"--host={host.root}", "--gateway=a", "--bridge=b", f"--api-server={api}"]
+    step = ["remove-plugin", "--name=Calico", "--pool=198.51.0.0/16"]
+    with subprocess.Popen(host.namespace.command(sys.executable, "-c", program, *flags, *step)) as process:
+        wait_until(lambda: process.poll() or "198.51" not in host.shell("ip route"), "the routes are removed")
+        process.terminate()
+    assert process.returncode != 0
+    assert host.shell(STATE) == before
+
+
+def test_nothing_is_removed_if_no_api_server_responds(host: Host, api: str) -> None:
+    host.shell("ip link add vxlan.calico type vxlan id 1 dstport 4789")
+    assert f"cannot connect to the Kubernetes API at {api}" in host.remove("Calico", api=api).output
+    assert "vxlan.calico" in host.shell("ip link")
