@@ -96,7 +96,7 @@ def api_server_urls(kube: Kube) -> list[str]:
     The one that kubeadm gives to joining Nodes comes first. The user's kubeconfig may name a local port.
     """
     urls = [url_of(ip, port) for ip, port in _api_endpoints(kube)]
-    with suppress(LookupError, TypeError, yaml.YAMLError):
+    with suppress(LookupError, TypeError, ValueError, yaml.YAMLError):
         published = kube.get("/api/v1/namespaces/kube-public/configmaps/cluster-info")["data"]["kubeconfig"]
         urls.insert(0, str(yaml.safe_load(published)["clusters"][0]["cluster"]["server"]))
     return list(dict.fromkeys(urls))

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from antctl.errors import CommandError
 from antctl.install import manifests
-from antctl.install.kube import CONTROLLER, CORE, DAEMON_SETS, Kube, Object, abbreviate, name_of, poll
+from antctl.install.kube import CONTROLLER, CORE, DAEMON_SETS, Kube, Object, abbreviate, name_of
 from antctl.migrate import webhooks
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.objects import qualified
@@ -21,51 +21,45 @@ _CONNECT_DIRECTLY = "Use a kubeconfig that connects to kube-apiserver directly."
 
 
 class WebhookCheck:
-    """Finds blocking admission webhooks. ``saved`` are the previous plugin's objects. Raises CommandError."""
+    """Finds blocking admission webhooks. ``saved`` are the previous plugin's objects. Raises CommandError.
 
-    def __init__(self, kube: Kube, nodes: Nodes, saved: Iterable[Object], one_at_a_time: bool) -> None:
-        self._kube, self._nodes, self._one_at_a_time = kube, nodes, one_at_a_time
+    Replicas on other Nodes do not help: the moving Node may run kube-apiserver, or its tunnel to the Pods.
+    """
+
+    def __init__(self, kube: Kube, nodes: Nodes, saved: Iterable[Object]) -> None:
+        self._kube, self._nodes = kube, nodes
         own = manifests.own_objects([manifests.BASE, *manifests.OPTIONAL])
         self._workloads = [own[path] for path in (CONTROLLER, *DAEMON_SETS)]
         self._workloads += [obj for obj in saved if obj.get("kind") in ("DaemonSet", "Deployment")]
 
-    def describe(self, plan: Plan, batches: Sequence[list[str]]) -> None:
-        """Add the webhooks to the plan. The Nodes of a batch lose their Pod network together."""
-        for hook in self._find(name for batch in batches for name in batch):
-            if batch := next(filter(hook.stops_with, batches), None):
-                plan.obstacles.append(self._error(hook, batch))
-            elif hook.nodes is None and not self._one_at_a_time:
+    def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
+        for hook in self._find(nodes):
+            if hook.uses_pod_network:
+                plan.obstacles.append(_blocking(hook))
+            else:
                 plan.losses.append(
                     f"A resume and a rollback need the admission webhook {hook.name} ({hook.configuration}). "
-                    "Its address is outside the Pod network, but antctl cannot tell whether it works while "
-                    "all Pods are stopped. If in doubt, set its failurePolicy to Ignore."
+                    "Its address is outside the Pod network, but antctl cannot tell whether it works without "
+                    "that network. If in doubt, set its failurePolicy to Ignore."
                 )
 
-    def require(self, batch: list[str], timeout: float) -> None:
-        """Check again before Nodes move. Waits for a replica that starts after another Node's drain."""
-        blocking: list[webhooks.Webhook] = []
+    def require(self, nodes: Sequence[str]) -> None:
+        """Check again just before Nodes move, because an operator may have restored its webhook."""
+        for hook in self._find(nodes):
+            if hook.uses_pod_network:
+                raise CommandError(_blocking(hook))
 
-        def is_safe() -> bool:
-            blocking[:] = [hook for hook in self._find(batch) if hook.stops_with(batch)]
-            return not blocking
+    def _find(self, names: Sequence[str]) -> list[webhooks.Webhook]:
+        writes = webhooks.needed_writes([self._nodes.by_name[name] for name in names], self._workloads)
+        return webhooks.find(self._kube, list(writes)) if names else []
 
-        if not poll(is_safe, timeout if self._one_at_a_time else 0):
-            raise CommandError(self._error(blocking[0], batch))
 
-    def _find(self, names: Iterable[str]) -> list[webhooks.Webhook]:
-        nodes = [self._nodes.by_name[name] for name in names]
-        return (
-            webhooks.find(self._kube, list(webhooks.needed_writes(nodes, self._workloads))) if nodes else []
-        )
-
-    def _error(self, hook: webhooks.Webhook, batch: list[str]) -> str:
-        remedy = "Start a replica on another Node, or set" if self._one_at_a_time else "Set"
-        return (
-            f"The admission webhook {hook.name} fails closed, and would have no ready Pod while the Pod "
-            f"network is down on {abbreviate(batch)}. It would block writes to "
-            f"{abbreviate(list(hook.resources))}, which both a resume and a rollback need. {remedy} its "
-            f"failurePolicy to Ignore until the migration ends: kubectl edit {hook.configuration}"
-        )
+def _blocking(hook: webhooks.Webhook) -> str:
+    return (
+        f"The admission webhook {hook.name} fails closed, and needs the Pod network. While that is down, it "
+        f"would block writes to {abbreviate(list(hook.resources))}, which both a resume and a rollback need. "
+        f"Set its failurePolicy to Ignore while Nodes move: kubectl edit {hook.configuration}"
+    )
 
 
 def describe_api_access(kube: Kube, plan: Plan, stopped_pods: Iterable[Object]) -> None:

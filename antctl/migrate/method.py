@@ -58,7 +58,7 @@ class Method(ABC):
         self.timeout = run.options.wait
         self.nodes = Nodes(run.kube)
         self.commands = NodeCommands(run.kube, self.nodes, self.timeout)
-        self._webhooks = WebhookCheck(run.kube, self.nodes, run.record.saved.values(), self.one_at_a_time)
+        self.webhooks = WebhookCheck(run.kube, self.nodes, run.record.saved.values())
 
     # Hooks for the plan.
 
@@ -146,18 +146,14 @@ class Method(ABC):
         """Move the selected Nodes, or all, including those that join meanwhile."""
         move, verb = (self._move, "Moving") if forward else (self._return, "Returning")
         while pending := self.pending(selected, forward):
-            batches = self._batches(pending)
+            batches = [[name] for name in pending] if self.one_at_a_time else [pending]
             for number, batch in enumerate(batches, 1):
                 self.progress(f"{verb} {abbreviate(batch)} ({number}/{len(batches)})")
                 if batch := self.nodes.reread(batch):
                     self._require_reachable(batch)
-                    self._webhooks.require(batch, min(self.timeout, _SETTLE_TIMEOUT))
+                    self.webhooks.require(batch)
                     move(batch)
             self.nodes.refresh()
-
-    def _batches(self, nodes: Sequence[str]) -> list[list[str]]:
-        """Return the groups of Nodes that lose their Pod network together."""
-        return [[name] for name in nodes] if self.one_at_a_time else [list(nodes)]
 
     def _move(self, batch: list[str]) -> None:
         at = functools.partial(self.nodes.at, among=batch)
@@ -233,9 +229,6 @@ class Method(ABC):
             plan.obstacles.append(
                 f"Address ranges overlap: {abbreviate(found, 3)}. {addresses.OVERLAP_REMEDY}"
             )
-
-    def describe_webhooks(self, plan: Plan, nodes: Sequence[str]) -> None:
-        self._webhooks.describe(plan, self._batches(nodes))
 
     def require_health(self) -> None:
         report = status.wait(self.kube, self.timeout, self.progress, policies=False)

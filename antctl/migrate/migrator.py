@@ -94,7 +94,7 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
             "Apply the changed flags, which can restart the controller and the moved Nodes' agents."
         )
     method.describe(plan, nodes)
-    method.describe_webhooks(plan, nodes)
+    method.webhooks.describe(plan, nodes)
     if method.nodes.at("", among=nodes):
         method.describe_overlaps(plan)
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
@@ -140,7 +140,7 @@ def _roll_back(kube: Kube, record: Record | None, request: Request, terminal: Te
     )
     if record.phase is not Phase.RESTORING:
         method.describe_rollback(plan, nodes)
-        method.describe_webhooks(plan, nodes)
+        method.webhooks.describe(plan, nodes)
     if nodes and not kube.get(AGENT):
         command = "install" if record.phase is Phase.COMPLETE else f"migrate --nodes {nodes[0]}"
         plan.obstacles.append(f"The DaemonSet antrea-agent is missing. Restore it with antctl {command}.")
@@ -242,7 +242,7 @@ def _add_devices(devices: Sequence[str], record: Record) -> None:
         raise CommandError(f"--device: antctl knows the devices of {record.plugin}, so omit the flag")
     if invalid := [name for name in devices if not _DEVICE.fullmatch(name)]:
         raise CommandError(f"--device: {invalid[0][:100]!r} is not a device name. Write one name per flag")
-    record.devices = list(dict.fromkeys((*record.devices, *devices)))
+    record.devices = list(dict.fromkeys(devices)) or record.devices
 
 
 def _present(plan: Plan, request: Request, terminal: Terminal, asks: bool) -> bool:

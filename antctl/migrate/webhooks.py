@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import functools
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 import msgspec
 
 from antctl.install.kube import NAMESPACE, Kube, Object, name_of
 from antctl.install.pods import RUN_LABEL
+from apis.antrea.migration import LABEL, Stage
 from apis.labels import LabelSelector, literal_selector
 from client.resources import ENDPOINT_SLICES, MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 
 Labels = Mapping[str, str]
+_Get = Callable[[str], Object]
+_SERVICE_NAME = "kubernetes.io/service-name"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +37,15 @@ class Webhook:
     name: str
     configuration: str  # KIND/NAME, as kubectl takes it
     resources: Sequence[str]
-    nodes: frozenset[str] | None  # those with its ready Pods; None if it is served outside the Pod network
-
-    def stops_with(self, nodes: Iterable[str]) -> bool:
-        return self.nodes is not None and self.nodes.issubset(nodes)
+    uses_pod_network: bool
 
 
 def needed_writes(nodes: Iterable[Object], workloads: Iterable[Object]) -> Iterator[Write]:
     """Yield what antctl and Kubernetes must write to run steps on Nodes, and to start the workloads' Pods."""
+    stages = [{}, *({LABEL: str(stage)} for stage in Stage)]
+    labels = [{**_labels(node), **stage} for node in nodes for stage in stages]
     for resource in ("nodes", "nodes/status"):
-        yield Write("", resource, ("UPDATE",), labels=[_labels(node) for node in nodes])
+        yield Write("", resource, ("UPDATE",), labels=labels)
     yield Write("", "configmaps", ("UPDATE",), NAMESPACE)
     yield Write("authorization.k8s.io", "selfsubjectaccessreviews", ("CREATE",))
     yield Write("coordination.k8s.io", "leases", ("CREATE", "UPDATE", "DELETE"), NAMESPACE)
@@ -67,27 +70,40 @@ def _pod_writes(namespace: str, labels: Labels) -> Iterator[Write]:
 
 def find(kube: Kube, writes: Sequence[Write]) -> list[Webhook]:
     """Return the webhooks that can block the writes. Their matchConditions are assumed to be true."""
-    namespaces = {
-        name: {"kubernetes.io/metadata.name": name, **_labels(kube.get(f"/api/v1/namespaces/{name}"))}
-        for name in {write.namespace for write in writes} - {""}
-    }
-    found = []
+    get, found = functools.cache(kube.get), []
     for kind in (MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS):
         for configuration in kube.items(kind.path()):
+            reference = f"{kind.plural.removesuffix('s')}/{name_of(configuration)}"
             for hook in configuration.get("webhooks") or ():
-                resources = {write.resource for write in writes if _is_called(hook, write, namespaces)}
-                if resources and hook.get("failurePolicy") != "Ignore":
-                    reference = f"{kind.plural.removesuffix('s')}/{name_of(configuration)}"
-                    found.append(Webhook(hook["name"], reference, sorted(resources), _nodes_of(kube, hook)))
+                if hook.get("failurePolicy") == "Ignore":
+                    continue
+                service = hook["clientConfig"].get("service")
+                needed = [*writes, *(_restart_writes(service, get) if service else ())]
+                if resources := sorted({each.resource for each in needed if _is_called(hook, each, get)}):
+                    uses_pod_network = bool(service) and _uses_pod_network(service, kube)
+                    found.append(Webhook(hook["name"], reference, resources, uses_pod_network))
     return found
 
 
-def _is_called(hook: Object, write: Write, namespaces: Mapping[str, Labels]) -> bool:
-    return (
-        any(_rule_matches(rule, write) for rule in hook.get("rules") or ())
-        and (not write.namespace or _selects(hook.get("namespaceSelector"), [namespaces[write.namespace]]))
-        and _selects(hook.get("objectSelector"), write.labels)
+def _restart_writes(service: Object, get: _Get) -> Iterator[Write]:
+    """Yield the writes that publish the new addresses of a webhook's own Pods."""
+    namespace, selector = service["namespace"], get(_path(service)).get("spec", {}).get("selector", {})
+    yield Write("", "pods/status", ("UPDATE",), namespace, [selector])
+    yield Write(
+        "discovery.k8s.io", "endpointslices", ("UPDATE",), namespace, [{_SERVICE_NAME: service["name"]}]
     )
+
+
+def _is_called(hook: Object, write: Write, get: _Get) -> bool:
+    if not any(_rule_matches(rule, write) for rule in hook.get("rules") or ()):
+        return False
+    if write.namespace:
+        labels = _labels(get(f"/api/v1/namespaces/{write.namespace}"))
+        if not _selects(
+            hook.get("namespaceSelector"), [{"kubernetes.io/metadata.name": write.namespace, **labels}]
+        ):
+            return False
+    return _selects(hook.get("objectSelector"), write.labels)
 
 
 def _rule_matches(rule: Object, write: Write) -> bool:
@@ -105,28 +121,22 @@ def _selects(selector: Object | None, objects: Iterable[Labels]) -> bool:
     return any(map(literal_selector(msgspec.convert(selector or {}, LabelSelector)).matches, objects))
 
 
-def _nodes_of(kube: Kube, hook: Object) -> frozenset[str] | None:
-    if not (service := hook["clientConfig"].get("service")):
-        return None
-    core = f"/api/v1/namespaces/{service['namespace']}"
-    if kube.get(f"{core}/services/{service['name']}").get("spec", {}).get("type") == "ExternalName":
-        return None
-    pods = {name_of(pod): pod["spec"] for pod in kube.items(f"{core}/pods")}
+def _uses_pod_network(service: Object, kube: Kube) -> bool:
+    """Return whether a Service has an endpoint in the Pod network. One without endpoints may get some."""
+    if kube.get(_path(service)).get("spec", {}).get("type") == "ExternalName":
+        return False
+    namespace = service["namespace"]
     slices = kube.items(
-        ENDPOINT_SLICES.path(namespace=service["namespace"]),
-        labelSelector=f"kubernetes.io/service-name={service['name']}",
+        ENDPOINT_SLICES.path(namespace=namespace), labelSelector=f"{_SERVICE_NAME}={service['name']}"
     )
-    nodes = set()
-    for endpoint in (endpoint for each in slices for endpoint in each.get("endpoints") or ()):
-        if endpoint.get("conditions", {}).get("ready") is False:
-            continue
-        if "targetRef" not in endpoint:
-            return None
-        pod = pods.get(endpoint["targetRef"].get("name"), {})
-        if pod.get("hostNetwork"):
-            return None
-        nodes.add(pod.get("nodeName", ""))
-    return frozenset(nodes - {""})
+    endpoints = [endpoint for each in slices for endpoint in each.get("endpoints") or ()]
+    names = [each.get("targetRef", {}).get("name") for each in endpoints]
+    pods = (kube.get(f"/api/v1/namespaces/{namespace}/pods/{name}") for name in names if name)
+    return not endpoints or any(not pod.get("spec", {}).get("hostNetwork") for pod in pods)
+
+
+def _path(service: Object) -> str:
+    return f"/api/v1/namespaces/{service['namespace']}/services/{service['name']}"
 
 
 def _labels(obj: Object) -> Labels:

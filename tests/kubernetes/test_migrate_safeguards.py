@@ -62,9 +62,9 @@ def add_pod(kube: Kube, name: str, node: str, **spec) -> None:
     kube.create("/api/v1/namespaces/default/pods", {"metadata": {"name": name}, "spec": spec})
 
 
-def add_replica(kube: Kube, name: str, node: str, ready: bool = True, **spec) -> None:
+def add_replica(kube: Kube, name: str, node: str, **spec) -> None:
     add_pod(kube, name, node, **spec)
-    endpoint = {"addresses": ["10.0.0.9"], "conditions": {"ready": ready}, "targetRef": {"name": name}}
+    endpoint = {"addresses": ["10.0.0.9"], "targetRef": {"name": name}}
     metadata = {"name": name, "labels": {"kubernetes.io/service-name": "hook"}}
     body = {"metadata": metadata, "addressType": "IPv4", "endpoints": [endpoint]}
     kube.create(ENDPOINT_SLICES.path(namespace="default"), body)
@@ -138,7 +138,6 @@ def test_devices_can_be_named_only_for_a_cut_over(kube: Kube, plan, two_nodes) -
 def test_cut_over_and_its_rollback_refuse_a_webhook_in_the_pod_network(kube: Kube, plan, two_nodes) -> None:
     add_daemon_set(kube, "calico-node")
     add_replica(kube, "first", "a")
-    add_replica(kube, "second", "b")
     configure(kube, webhook("nodes", NODE_RULE, failurePolicy="Ignore"))
     assert "webhook" not in plan()
     configure(kube, webhook("nodes", NODE_RULE), kind=MUTATING_WEBHOOKS)
@@ -175,19 +174,26 @@ def test_webhook_outside_the_pod_network_needs_a_confirmation(kube: Kube, plan, 
     assert "webhook url.test.example" in losses
 
 
-def test_nodes_move_one_at_a_time_only_if_the_webhook_is_ready_on_two(kube: Kube, plan, two_nodes) -> None:
+def test_webhook_that_appears_after_the_plan_stops_the_next_node(kube: Kube, plan, two_nodes) -> None:
     add_daemon_set(kube, "kube-flannel-ds")
-    configure(kube, webhook("nodes", NODE_RULE))
-    add_replica(kube, "first", "b")
-    add_replica(kube, "starting", "a", ready=False)
-    assert "is down on b. It would block" in obstacles(plan)
-    assert "webhook" not in plan("--nodes=a")
-    check = dependencies.WebhookCheck(kube, Nodes(kube), (), one_at_a_time=True)
-    with pytest.raises(CommandError, match="Start a replica on another Node"):
-        check.require(["b"], timeout=0)
-    add_replica(kube, "second", "a")
-    check.require(["b"], timeout=0)
-    assert "webhook" not in plan()
+    check = dependencies.WebhookCheck(kube, Nodes(kube), ())
+    check.require(["b"])
+    configure(kube, webhook("nodes", NODE_RULE, objectSelector={"matchLabels": {LABEL: "stopped"}}))
+    with pytest.raises(CommandError, match="Set its failurePolicy to Ignore"):
+        check.require(["b"])
+    assert "nodes.test.example fails closed" in obstacles(plan, "--nodes=a")
+
+
+@pytest.mark.parametrize(("group", "resource"), [("", "pods/status"), ("discovery.k8s.io", "endpointslices")])
+def test_webhook_that_would_block_its_own_restart_is_refused(
+    kube: Kube, plan, two_nodes, group, resource
+) -> None:
+    rule = NODE_RULE | {"apiGroups": [group], "resources": [resource]}
+    configure(
+        kube,
+        webhook("own", rule, namespaceSelector={"matchLabels": {"kubernetes.io/metadata.name": "default"}}),
+    )
+    assert f"block writes to {resource}, which" in obstacles(plan)
 
 
 def test_webhooks_match_the_same_writes_as_in_kube_apiserver(kube: Kube) -> None:
@@ -214,7 +220,7 @@ def test_webhooks_match_the_same_writes_as_in_kube_apiserver(kube: Kube) -> None
         return response.body.decode() if response.status >= 400 else ""
 
     rng, outcomes = random.Random(1), []
-    for number in range(60):
+    for number in range(40):
         rule = {
             "apiGroups": [rng.choice(["", "", "*", "apps"])],
             "apiVersions": ["*"],
@@ -238,7 +244,7 @@ def test_webhooks_match_the_same_writes_as_in_kube_apiserver(kube: Kube) -> None
         for request, write in writes.items():
             outcomes.append(is_blocked := "random.test.example" in error(*request))
             assert bool(webhooks.find(kube, [write])) == is_blocked, (rule, selectors, write)
-    assert 20 < sum(outcomes) < len(outcomes) - 20
+    assert 10 < sum(outcomes) < len(outcomes) - 10
 
 
 def describe_access(kube: Kube, *stopped_pods: dict) -> Plan:

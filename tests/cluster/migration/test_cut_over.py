@@ -120,7 +120,7 @@ def test_node_that_loses_the_api_undoes_the_step_and_can_be_rolled_back(
     api = get(cluster, "endpointslices", "--field-selector=metadata.name=kubernetes")[0]
     route, machine = f"{api['endpoints'][0]['addresses'][0]}/32", cluster.nodes[1].machine
     cluster.kubectl("patch", "ippools.crd.projectcalico.org/default", "--type=merge", "-p", POOL % route)
-    machine.shell(f"ip route add {route} dev eth0 proto bird; ip route add blackhole {route} metric 9")
+    machine.shell(f"ip route add {route} dev eth0 proto 80; ip route add blackhole {route} metric 9")
     output = migrate(cluster, *START, UNCHECKED, "--yes", fails=True)
     assert "failed on node-2: the Node lost its connection to the Kubernetes API" in output
     migrate(cluster, "--rollback", "--yes", UNCHECKED)
