@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from antctl.install.settings import Settings
 
 OVERLAP_REMEDY = (
-    "The agents would route the hosts' traffic to Pods. Change one of the two ranges "
+    "Traffic for that network could go to Pods instead. Give the network or the cluster another range "
     "(docs/get-started/install.md#address-ranges)."
 )
 

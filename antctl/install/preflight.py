@@ -173,11 +173,8 @@ def check_host_networks(reports: Reports, is_fatal: bool, progress: Progress) ->
     if older := [node for node, report in reports.items() if "overlaps" not in report]:
         progress(f"Not checked on {abbreviate(older)}: overlapping networks, because the image is too old")
     found = [f"on {abbreviate(nodes)}, {text}" for text, nodes in _by_message(reports, "overlaps").items()]
-    remedy = (
-        f"{addresses.OVERLAP_REMEDY} If the device belongs to another network plugin, delete it, or name it "
-        "with antctl migrate --device."
-    )
-    _report_overlaps(found, remedy, is_fatal, progress)
+    hint = " If the device is another network plugin's, delete it, or name it with antctl migrate --device."
+    _report_overlaps(found, addresses.OVERLAP_REMEDY + (hint if is_fatal else ""), is_fatal, progress)
 
 
 def _report_overlaps(found: list[str], remedy: str, is_fatal: bool, progress: Progress) -> None:

@@ -56,9 +56,10 @@ class WebhookCheck:
 
 def _blocking(hook: webhooks.Webhook) -> str:
     return (
-        f"The admission webhook {hook.name} fails closed, and needs the Pod network. While that is down, it "
-        f"would block writes to {abbreviate(list(hook.resources))}, which both a resume and a rollback need. "
-        f"Set its failurePolicy to Ignore while Nodes move: kubectl edit {hook.configuration}"
+        f"The admission webhook {hook.name} has failurePolicy Fail, and runs in the Pod network. Without "
+        f"that network it would block writes to {abbreviate(list(hook.resources))}, so antctl could neither "
+        "continue nor roll back. Set the policy to Ignore while Nodes move: kubectl edit "
+        f"{hook.configuration}"
     )
 
 

@@ -254,7 +254,8 @@ def _present(plan: Plan, request: Request, terminal: Terminal, asks: bool) -> bo
         raise CommandError("the plan cannot be carried out, and nothing was changed: see its last section")
     if request.options.dry_run:
         terminal.progress(
-            "Dry run: nothing was changed. The image and the Nodes' kernels and ports were not checked."
+            "Dry run: nothing was changed. The image and the Nodes' kernels and ports were not checked, nor "
+            "whether their devices' networks overlap a Pod or Service range."
         )
         return False
     if plan.losses and not request.confirmed and terminal.ask("Continue? [y/N] ") not in ("y", "yes"):

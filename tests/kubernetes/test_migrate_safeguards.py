@@ -142,8 +142,8 @@ def test_cut_over_and_its_rollback_refuse_a_webhook_in_the_pod_network(kube: Kub
     assert "webhook" not in plan()
     configure(kube, webhook("nodes", NODE_RULE), kind=MUTATING_WEBHOOKS)
     refusal = obstacles(plan)
-    assert "nodes.test.example fails closed" in refusal
-    assert "block writes to nodes, which" in refusal
+    assert "nodes.test.example has failurePolicy Fail" in refusal
+    assert "block writes to nodes, so" in refusal
     assert refusal.endswith("kubectl edit mutatingwebhookconfiguration/test")
     record = detection.detect(kube, ())
     add_daemon_set(kube, "antrea-agent")
@@ -162,7 +162,7 @@ def test_webhook_for_pods_matters_only_where_the_plugins_run(
     assert "webhook" not in plan()
     cluster.kubectl("create", "namespace", "tigera-operator")
     cluster.kubectl("-n", "tigera-operator", "create", "deployment", "tigera-operator", "--image=a")
-    assert "block writes to pods, which" in obstacles(plan)
+    assert "block writes to pods, so" in obstacles(plan)
 
 
 def test_webhook_outside_the_pod_network_needs_a_confirmation(kube: Kube, plan, two_nodes) -> None:
@@ -179,9 +179,9 @@ def test_webhook_that_appears_after_the_plan_stops_the_next_node(kube: Kube, pla
     check = dependencies.WebhookCheck(kube, Nodes(kube), ())
     check.require(["b"])
     configure(kube, webhook("nodes", NODE_RULE, objectSelector={"matchLabels": {LABEL: "stopped"}}))
-    with pytest.raises(CommandError, match="Set its failurePolicy to Ignore"):
+    with pytest.raises(CommandError, match="Set the policy to Ignore"):
         check.require(["b"])
-    assert "nodes.test.example fails closed" in obstacles(plan, "--nodes=a")
+    assert "nodes.test.example has failurePolicy Fail" in obstacles(plan, "--nodes=a")
 
 
 @pytest.mark.parametrize(("group", "resource"), [("", "pods/status"), ("discovery.k8s.io", "endpointslices")])
@@ -193,7 +193,7 @@ def test_webhook_that_would_block_its_own_restart_is_refused(
         kube,
         webhook("own", rule, namespaceSelector={"matchLabels": {"kubernetes.io/metadata.name": "default"}}),
     )
-    assert f"block writes to {resource}, which" in obstacles(plan)
+    assert f"block writes to {resource}, so" in obstacles(plan)
 
 
 def test_webhooks_match_the_same_writes_as_in_kube_apiserver(kube: Kube) -> None:
