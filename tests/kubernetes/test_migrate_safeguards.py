@@ -93,7 +93,7 @@ def test_migration_refuses_a_range_that_contains_a_nodes_address(kube: Kube, pla
     set_addresses(kube, "a", "10.96.3.4")
     assert "the Service range 10.96.0.0/16 contains the address 10.96.3.4 of a" in obstacles(plan)
     set_addresses(kube, "a", "172.16.0.10", "192.168.0.1")  # the second is the Pods' gateway
-    assert "overlap" not in plan()
+    assert "contains the address" not in plan()
     node_ipam = ("--set=nodeIPAM.enableNodeIPAM=true", "--set=nodeIPAM.clusterCIDRs=[172.16.0.0/16]")
     assert "the Pod range 172.16.0.0/16 contains" in obstacles(plan, *node_ipam)
 
@@ -103,7 +103,7 @@ def test_overlap_does_not_prevent_a_rollback(kube: Kube, plan, two_nodes) -> Non
     add_daemon_set(kube, "antrea-agent")
     kube.patch("/api/v1/nodes/a", {"metadata": {"labels": {LABEL: "stopped"}}})
     Record(method="cut-over", plugin="Calico", installed=True).create(kube)
-    assert "overlap" not in plan("--rollback")
+    assert "contains the address" not in plan("--rollback")
 
 
 def test_installation_refuses_an_overlap_and_an_upgrade_warns(
