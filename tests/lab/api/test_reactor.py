@@ -12,7 +12,8 @@ pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 @pytest.mark.parametrize("error", [ValueError("bad object"), JournalWriteError(Path("journal"), OSError())])
-async def test_failed_work_is_retried_until_it_succeeds(error):
+async def test_failed_work_is_retried_until_it_succeeds(error, monkeypatch):
+    monkeypatch.setattr("lab.api.reactor.SLICE_SECONDS", 3600)  # a slice is measured on the real clock
     reactor, calls = Reactor(), []
 
     def fail_three_times():
