@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from antctl.install.kube import NAMESPACE, REQUEST_TIMEOUT, Kube, Object, name_of
+from antctl.install.kube import CORE, NAMESPACE, REQUEST_TIMEOUT, Kube, Object, name_of
 from antctl.lookup import url_of
 from antctl.session import status_message
 from client.resources import ENDPOINT_SLICES, SERVICE_CIDRS, SERVICES
@@ -31,8 +31,7 @@ class Ranges:
         self._kube, self._nodes = kube, kube.linux_nodes()
         self.pods: dict[str, str] = {}  # each CIDR's description
         if not settings.chained:
-            configured = settings.allocates_pod_cidrs and settings.get("nodeIPAM.clusterCIDRs", "controller")
-            self.pods = {cidr: f"the Pod range {cidr}" for cidr in configured or ()} | {
+            self.pods = {cidr: f"the Pod range {cidr}" for cidr in _cluster_cidrs(kube, settings)} | {
                 cidr: f"the Pod CIDR {cidr} of {name_of(node)}"
                 for node in self._nodes
                 for cidr in node["spec"].get("podCIDRs", ())
@@ -64,6 +63,18 @@ class Ranges:
             primary = {(each["type"], ":" in each["address"]): each["address"] for each in listed}
             yield from ((ip, name_of(node)) for (kind, _), ip in primary.items() if kind.endswith("IP"))
         yield from ((ip, "the Kubernetes API") for ip, _ in _api_endpoints(self._kube))
+
+
+def _cluster_cidrs(kube: Kube, settings: Settings) -> list[str]:
+    """Return the ranges from which new Nodes get their Pod CIDRs, if the cluster publishes them."""
+    if settings.allocates_pod_cidrs:
+        return list(settings.get("nodeIPAM.clusterCIDRs", "controller") or ())
+    with suppress(LookupError, TypeError, ValueError, AttributeError, yaml.YAMLError):
+        configuration = yaml.safe_load(
+            kube.get(f"{CORE}/configmaps/kubeadm-config")["data"]["ClusterConfiguration"]
+        )
+        return collapse(each.strip() for each in configuration["networking"]["podSubnet"].split(","))
+    return []
 
 
 def collapse(cidrs: Iterable[str]) -> list[str]:

@@ -230,8 +230,9 @@ def _check_and_choose(
             "replaced. Omit --no-wait and --dry-run, "
             "or follow docs/operations/upgrade.md#leave-the-userspace-datapath."
         )
-    ranges, is_upgrade = addresses.Ranges(kube, settings), not (is_new or becomes_primary or replacing)
+    is_upgrade = not (is_new or becomes_primary or replacing)
     if not options.skip_node_checks:
+        ranges = addresses.Ranges(kube, settings)
         preflight.check_ranges(ranges, not is_upgrade, progress)
     if options.dry_run or options.skip_node_checks:
         progress("Not checking the image, or the Nodes' CNI directories, kernels, ports and kube-proxy.")

@@ -40,7 +40,8 @@ class NodeCommands:
     def _run(self, nodes: Sequence[str], words: Sequence[str], step: str) -> dict[str, str]:
         installed = {path: self._kube.get(path) for path in (AGENT, CONFIG)}
         command = privileged_command(existing.image(installed), words, Hosts.read(installed), installed)
-        servers = [self.settings().get("kubeAPIServerOverride") or "", *addresses.api_server_urls(self._kube)]
+        override = Settings(installed[CONFIG].get("data", {})).get("kubeAPIServerOverride")
+        servers = [override or "", *addresses.api_server_urls(self._kube)]
         command = replace(
             command, environment={**command.environment, "ANTREA_API_SERVERS": " ".join(servers)}
         )

@@ -96,6 +96,9 @@ def test_migration_refuses_a_range_that_contains_a_nodes_address(kube: Kube, pla
     assert "contains the address" not in plan()
     node_ipam = ("--set=nodeIPAM.enableNodeIPAM=true", "--set=nodeIPAM.clusterCIDRs=[172.16.0.0/16]")
     assert "the Pod range 172.16.0.0/16 contains" in obstacles(plan, *node_ipam)
+    data = {"ClusterConfiguration": "networking: {podSubnet: '172.16.0.0/12,fd00::/56'}"}
+    kube.create(f"{CORE}/configmaps", {"metadata": {"name": "kubeadm-config"}, "data": data})
+    assert "the Pod range 172.16.0.0/12 contains" in obstacles(plan)
 
 
 def test_overlap_does_not_prevent_a_rollback(kube: Kube, plan, two_nodes) -> None:

@@ -7,7 +7,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Collection, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import groupby
 from urllib.parse import urlsplit
 
@@ -18,6 +18,10 @@ from runtime.interrupts import signals_ignored
 RECONNECT_TIMEOUT = 20.0  # seconds
 _CONNECT_TIMEOUT, _INTERVAL = 3.0, 0.5
 _STATE = re.compile(r" (linkdown|dead|offload|trap|rt_offload|rt_trap)\b|(?<=\d)sec\b|\\")  # only in listings
+# A listing repeats a nexthop object's fields in each of its routes, which `ip route` rejects as input.
+_NEXT_HOPS = re.compile(r"\s(via( inet6?)? \S+|dev \S+|weight \d+|nexthop|onlink)")
+_FAMILIES = ("-4", "-6")
+_Command = tuple[str, str]  # the flag of an IP family, if any, and a command of `ip`
 
 
 def reachable(api_servers: Collection[str]) -> list[str]:
@@ -77,42 +81,49 @@ def removals_recorded(undo: ExitStack) -> Iterator[None]:
 
     Keep the block short: an address that another program releases meanwhile would come back too.
     """
-    before = {family: _describe(family) for family in ("-4", "-6")}
+    before = list(_describe())
     try:
         yield
     finally:
-        for family, commands in before.items():
-            present = set(_describe(family))
-            undo.callback(_run_all, family, [each for each in commands if each not in present])
+        present = set(_describe())
+        undo.callback(_run_all, [each for each in before if each not in present])
 
 
-def _describe(family: str) -> list[str]:
-    """Return the commands of ``ip`` that create the current state, in an order that the kernel accepts."""
-    commands = [f"link set dev {link['ifname']} up" for link in ip("link") if "UP" in link["flags"]]
-    commands += [
-        f"address add {address_of(each)} dev {link['ifname']}{' nodad' * (family == '-6')}"
-        for link in ip(family, "address")
-        for each in link["addr_info"]
-        if each["scope"] != "link"
-    ]
-    commands += [
-        f"neighbour replace {each['dst']} lladdr {each['lladdr']} dev {each['dev']} nud permanent"
-        for each in ip(family, "neighbour", "show", "nud", "permanent")
-        if "lladdr" in each
-    ]
-    routes = run("ip", family, "-oneline", "route", "show", "table", "all").splitlines()
-    routes.sort(key=lambda route: (" via " in route, _protocol(route)))  # a gateway needs a route first
-    return commands + [
-        f"route append {_STATE.sub('', each)}" for each in routes if "proto kernel" not in each
-    ]
+def _describe() -> Iterator[_Command]:
+    """Yield the commands that create the current state, in an order that the kernel accepts."""
+    yield from (("", f"link set dev {link['ifname']} up") for link in ip("link") if "UP" in link["flags"])
+    for family in _FAMILIES:
+        flag = " nodad" if family == "-6" else ""
+        for link in ip(family, "address"):
+            for each in link["addr_info"]:
+                if each["scope"] != "link":
+                    yield family, f"address add {address_of(each)} dev {link['ifname']}{flag}"
+        for each in ip(family, "neighbour", "show", "nud", "permanent"):
+            if "lladdr" in each:
+                yield family, "neighbour replace {dst} lladdr {lladdr} dev {dev} nud permanent".format(**each)
+    with suppress(subprocess.CalledProcessError):  # Linux has nexthop objects since 5.3
+        for family, selector in (("-4", ()), ("-6", ()), ("", ("groups",))):
+            for each in _list(family, "nexthop", "show", *selector):
+                yield family, f"nexthop replace {re.sub(' scope [a-z]+', '', each)}"
+    for family in _FAMILIES:
+        routes = [
+            each for each in _list(family, "route", "show", "table", "all") if "proto kernel" not in each
+        ]
+        routes.sort(key=lambda route: (" via " in route, _protocol(route)))  # a gateway needs a route first
+        for route in routes:
+            yield family, f"route append {_NEXT_HOPS.sub('', route) if ' nhid ' in route else route}"
+
+
+def _list(family: str, *arguments: str) -> list[str]:
+    return _STATE.sub("", run("ip", *family.split(), "-oneline", *arguments)).splitlines()
 
 
 def _protocol(command: str) -> list[str]:
     return re.findall(r" proto (\S+)", command)
 
 
-def _run_all(family: str, commands: Iterable[str]) -> None:
+def _run_all(commands: Iterable[_Command]) -> None:
     """Use one process for each route protocol, because iproute2 6.1 confuses their names and numbers."""
-    for _, some in groupby(commands, _protocol):
-        script = "".join(f"{command}\n" for command in some)
-        subprocess.run(["ip", family, "-force", "-batch", "-"], input=script, text=True, timeout=120)
+    for (family, _), some in groupby(commands, lambda each: (each[0], _protocol(each[1]))):
+        script = "".join(f"{command}\n" for _, command in some)
+        subprocess.run(["ip", *family.split(), "-force", "-batch", "-"], input=script, text=True, timeout=120)

@@ -165,6 +165,12 @@ PATHS_TO_THE_API = {
         ip neighbour add 192.168.1.99 lladdr 02:00:00:00:00:99 dev wireguard.cali nud permanent
         ip route add default via 192.168.1.1; ip route add default via fd00::1
         ip route add 203.0.113.0/24 table 7 nexthop via 192.168.1.1 nexthop via 192.168.1.2""",
+    "nexthop": """
+        ip link set eth0 down; ip link set eth0 name wireguard.cali up
+        ip address add 192.168.1.10/24 dev wireguard.cali
+        ip nexthop add id 5 via 192.168.1.1 dev wireguard.cali; ip route add default nhid 5
+        ip nexthop add id 6 via 192.168.1.2 dev wireguard.cali
+        ip nexthop add id 7 group 5/6; ip route add 203.0.113.0/24 nhid 7 metric 20""",
     "chain": f"""{LAN}
         iptables -N cali-OUTPUT; iptables -A cali-OUTPUT -m comment --comment 'two words' -j ACCEPT
         iptables -A OUTPUT -p udp -j ACCEPT; iptables -A OUTPUT -j cali-OUTPUT; iptables -A OUTPUT -j DROP""",
