@@ -11,10 +11,9 @@ from itertools import takewhile
 
 import click
 
-from antctl import completion
-from antctl import mode as modes
-from antctl.cli import Group, arrange, suggestions
-from antctl.commands import is_group, only_in_pods
+from antctl.api import mode as modes
+from antctl.cli import Group, arrange, completion, suggestions
+from antctl.cli.registry import is_group, only_in_pods
 from antctl.errors import CommandError
 from runtime import garbage
 

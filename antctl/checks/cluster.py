@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 
-from antctl.checks.check_namespace import CONTROL_PLANE, CheckNamespace
+from antctl.api.lookup import fetch
+from antctl.api.session import Session
 from antctl.checks.results import Check, Unclear
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.session import Session
+from antctl.kube.check_namespace import CONTROL_PLANE, CheckNamespace
+from antctl.kube.client import OLDEST_KUBERNETES
 
-OLDEST = (1, 23)
 CNI_DIRECTORY, MODULES = "/etc/cni/net.d", "/lib/modules"
 CONFIGURATION = "10-antrea.conflist"
 TOOLBOX = "antrea/toolbox:1.7-0"  # upstream's
@@ -42,7 +42,7 @@ def checks(session: Session, place: CheckNamespace) -> dict[str, Check]:
 def _version(session: Session) -> str:
     text = fetch(session, "/version", "the cluster's version cannot be read").get("gitVersion", "")
     found = re.match(r"v(\d+)\.(\d+)", text)
-    if found is None or (int(found[1]), int(found[2])) < OLDEST:
+    if found is None or (int(found[1]), int(found[2])) < OLDEST_KUBERNETES:
         raise CommandError(f"Kubernetes {text or 'of unknown version'} is older than v1.23")
     return str(text)
 

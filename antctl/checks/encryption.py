@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
+from antctl.api.lookup import AGENT_INFOS, fetch
+from antctl.api.session import Session
 from antctl.checks.results import Unclear
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.session import Session
+from antctl.health.conditions import SILENT
 from runtime.interrupts import pause
 
-INFOS = "/apis/crd.antrea.io/v1beta1/antreaagentinfos"
 PATIENCE = 15.0  # seconds for agents that have just started
-SILENT = timedelta(minutes=3)  # agents report once a minute
 NAMED = 10
 
 
@@ -23,7 +22,7 @@ def check(session: Session, mode: str) -> str:
     """Check IPsec or WireGuard on all Nodes. Raises CommandError, or Unclear if no Node uses it."""
     deadline = time.monotonic() + PATIENCE
     while True:
-        infos = fetch(session, INFOS, "what agents report cannot be read").get("items") or []
+        infos = fetch(session, AGENT_INFOS, "what agents report cannot be read").get("items") or []
         if not (wrong := problems(infos, mode)):
             return f"all {len(infos)} Nodes are encrypted with one another"
         if time.monotonic() > deadline:

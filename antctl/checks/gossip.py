@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from antctl.api.lookup import fetch
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.session import Session
 
 SECRET, CONFIGURATION = "antrea-memberlist-keys", "antrea-config"
 OPTIONS = ("gossipVerifyIncoming", "gossipVerifyOutgoing")

@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from antctl.checks.check_namespace import CheckNamespace, Object, tcp_server
+from antctl.api.lookup import fetch
+from antctl.api.session import Session
 from antctl.checks.results import Check, Unclear
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.session import Session
+from antctl.kube.check_namespace import CheckNamespace, Object, tcp_server
 
 PORT = 80
 INTERNET = "api.github.com"

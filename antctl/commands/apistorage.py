@@ -10,13 +10,13 @@ from typing import Any
 
 import click
 
+from antctl.api.lookup import fetch
+from antctl.api.mode import Mode
+from antctl.api.session import Session, refusal
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.mode import Mode
 from antctl.output import decode
-from antctl.session import Session, refusal
 from client.resources import ANTREA, CUSTOM_RESOURCE_DEFINITIONS, Resource
 
 PAGE = 200  # objects

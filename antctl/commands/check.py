@@ -6,11 +6,12 @@ import re
 
 import click
 
-from antctl.cli import duration, leaf
-from antctl.commands import Spec
+from antctl.api.durations import duration
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.cli import leaf
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 
 DELAY = "--network-policy-delay"
 
@@ -51,10 +52,10 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 def _cluster(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+    from antctl.api.lookup import in_lab
     from antctl.checks import cluster
-    from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
-    from antctl.lookup import in_lab
+    from antctl.kube.check_namespace import CheckNamespace
     from runtime.interrupts import ending_in_order
 
     if in_lab(session):
@@ -67,10 +68,10 @@ def _cluster(session: Session, flags: dict[str, str], names: list[str], form: st
 
 
 def _installation(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+    from antctl.api.lookup import in_lab
     from antctl.checks import encryption, gossip, installation
-    from antctl.checks.check_namespace import CheckNamespace
     from antctl.checks.results import Results
-    from antctl.lookup import in_lab
+    from antctl.kube.check_namespace import CheckNamespace
     from runtime.interrupts import ending_in_order
 
     delay = duration(flags[DELAY.removeprefix("--")], DELAY)

@@ -6,13 +6,13 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import NOT_FOUND, Session
 from antctl.cli import leaf
-from antctl.commands import Spec, in_pod
+from antctl.cli.registry import Spec, in_pod
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
 from antctl.output.table import render
-from antctl.session import NOT_FOUND, Session
 
 PATH = "/endpoint"
 

@@ -6,13 +6,13 @@ import shlex
 
 import click
 
-from antctl import connection, peerclusters
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
+from antctl.connections import arguments, peerclusters
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import write
-from antctl.session import Session
 
 TEXT = """Print whether policies allow a connection, which rules were evaluated, and which one decides
 
@@ -31,7 +31,7 @@ With --from, the answer comes from manifests and names the file and line of the 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
     options = [
-        connection.namespace_option(),
+        arguments.namespace_option(),
         peerclusters.option(),
         click.Option(
             ["--via"],
@@ -51,13 +51,14 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    from antctl.explain import flows, printing, question, remote
+    from antctl.connections import question
+    from antctl.explain import flows, printing, remote
 
     if len(names) != 2:
         raise CommandError("explain needs two ends: antctl explain SRC DST:PORT")
     if "from" in flags:
         return _run_on_manifests(session, flags, names, form)
-    namespace = connection.default_namespace(session, flags)
+    namespace = arguments.default_namespace(session, flags)
     members = peerclusters.Members(session, flags)
     source, target, spec = question.read(session, names[0], members.resolve(names[1], namespace), namespace)
     if "via" in flags:
@@ -83,7 +84,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 
 def _run_on_manifests(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     from antctl.explain import offline, printing
-    from antctl.whatif import state
+    from antctl.repository import state
 
     if unusable := [f"--{name}" for name in flags if name not in ("from", "namespace")]:
         raise CommandError(f"{unusable[0]} needs a cluster: leave out either it or --from")

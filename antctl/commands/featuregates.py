@@ -7,14 +7,13 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import FORMATS, leaf, output_option
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
-from antctl.session import Session
 
-AGGREGATED = "/apis/system.antrea.io/v1beta1/controllerinfos/antrea-controller/featuregates"
 CONNECT_TIMEOUT = 5.0  # seconds for an address that may not answer at all
 TITLES = {
     "agent": "Antrea Agent Feature Gates",
@@ -41,7 +40,7 @@ def _gates(session: Session, insecure: bool) -> bytes:
     """Fetch each feature gate's component, name, status and version as JSON. Raises CommandError."""
     if session.mode.in_pod:
         return _fetch(session, None)
-    from antctl import controller
+    from antctl.api import controller
 
     session.timeout = session.timeout or CONNECT_TIMEOUT
     try:
@@ -50,13 +49,13 @@ def _gates(session: Session, insecure: bool) -> bytes:
         # The controller's own address may be out of reach from here; antrea-py's answers through the
         # Kubernetes API too.
         try:
-            return session.resource(AGGREGATED)
+            return session.resource(controller.GATES_PATH)
         except CommandError:
             raise error from None
 
 
 def _fetch(session: Session, endpoint: Any) -> bytes:
-    from antctl.transport import TransportError
+    from antctl.api.transport import TransportError
 
     try:
         answer = session.request("/featuregates", endpoint=endpoint, accept="*/*")

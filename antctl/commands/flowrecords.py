@@ -6,12 +6,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
-from antctl.mode import Mode
+from antctl.cli.registry import Spec
 from antctl.output import decode, write
 from antctl.output.table import render
-from antctl.session import Session
 
 FILTERS = {
     "--srcip": "source address",

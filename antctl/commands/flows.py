@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from antctl.cli import duration, global_options, session_of
-from antctl.commands import Spec
+from antctl.api.durations import duration
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.cli import global_options, session_of
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 
 if TYPE_CHECKING:
     from apis.flow.query import FlowQuery

@@ -9,12 +9,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session, resource_name
 from antctl.cli import leaf
-from antctl.commands import Spec
-from antctl.mode import Mode
+from antctl.cli.registry import Spec
 from antctl.output import decode, write
 from antctl.output.table import render, summarize
-from antctl.session import Session, resource_name
 from apis.addresses import V4_MAPPED
 
 BASE = "/apis/controlplane.antrea.io/v1beta2"
@@ -53,7 +53,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         items = answer["items"] or []
         if not items:
             return write("", form, lambda _: "\n\n")
-        from antctl import sorting
+        from antctl.output import sorting
 
         return write([transform(item) for item in sorting.groups(items, sort_by)], form, table)
 

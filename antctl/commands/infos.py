@@ -6,13 +6,13 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.commands.version import CONTROLLER_INFO
-from antctl.mode import Mode
 from antctl.output import decode, write
 from antctl.output.table import render, summarize
-from antctl.session import Session
 
 _CONTROLLER_FIELDS = (
     "version", "podRef", "nodeRef", "serviceRef", "networkPolicyControllerInfo", "connectedAgentNum",

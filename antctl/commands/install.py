@@ -10,11 +10,12 @@ from typing import Any
 import click
 
 from antctl import output
-from antctl.cli import duration, global_options, session_of
-from antctl.commands import Spec
+from antctl.api.durations import duration
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.cli import global_options, session_of
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 
 _progress = functools.partial(click.echo, err=True)
 _PLATFORMS = click.Choice(["auto", "aks", "eks", "generic", "gke", "microk8s", "talos"])
@@ -189,14 +190,14 @@ def _status(session: Session, wait: float, form: str) -> None:
 
     The exit code is 0 if all are healthy, and 1 otherwise.
     """
-    from antctl.install import status
-    from antctl.install.kube import Kube
+    from antctl.kube.client import Kube
+    from antctl.status import reporting
 
-    report = status.wait(Kube(session), wait, _progress)
+    report = reporting.wait(Kube(session), wait, _progress)
     components = [{"name": name, **dataclasses.asdict(each)} for name, each in report.items()]
-    document = {"healthy": status.is_healthy(report), "components": components}
-    click.echo(output.write(document, form, lambda _: status.to_text(report)), nl=False)
-    if not status.is_healthy(report):
+    document = {"healthy": reporting.is_healthy(report), "components": components}
+    click.echo(output.write(document, form, lambda _: reporting.to_text(report)), nl=False)
+    if not reporting.is_healthy(report):
         raise CommandError("antrea-py is not healthy")
 
 
@@ -226,9 +227,9 @@ def _uninstall(
     session: Session, yes: bool, delete_policies: bool, image: str, wait: float, **directories: Any
 ) -> None:
     """Remove antrea-py from the cluster and its Nodes. Your policies are kept by default."""
-    from antctl.install import migration
-    from antctl.install.kube import Kube
     from antctl.install.uninstaller import Uninstaller
+    from antctl.kube.client import Kube
+    from antctl.status import migration
 
     migration.require_none(Kube(session))
     uninstaller = Uninstaller(Kube(session), image, delete_policies, wait, _progress, **directories)

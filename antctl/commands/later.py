@@ -5,7 +5,9 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 
-warnings.warn(f"{__name__} is deprecated; use antctl.commands.available", DeprecationWarning, stacklevel=2)
+warnings.warn(
+    f"{__name__} is deprecated; use antctl.cli.registry.available", DeprecationWarning, stacklevel=2
+)
 
 
 def sentence(words: Sequence[str], letter: str) -> str:

@@ -7,12 +7,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import global_options, output_option, session_of
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import write
-from antctl.session import Session
 
 FINDINGS = 2  # exit status
 FORMATS = ("table", "json", "yaml", "sarif")
@@ -59,7 +59,7 @@ def run(session: Session, origin: tuple[str, ...], namespace: str, output: str) 
     from antctl.lint import printing
     from antctl.lint.report import report
     from antctl.output.text import to_json, visible
-    from antctl.whatif import cluster, state
+    from antctl.repository import cluster, state
 
     if output not in FORMATS:
         raise CommandError(f"unsupported format type: {output}; use one of {', '.join(FORMATS)}")

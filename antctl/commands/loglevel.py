@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
-from antctl.mode import Mode
+from antctl.cli.registry import Spec
 from antctl.output import decode, write
-from antctl.session import Session
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:

@@ -7,13 +7,14 @@ from typing import Any
 import click
 
 from antctl import output
-from antctl.cli import duration, global_options, session_of
-from antctl.commands import Spec
+from antctl.api.durations import duration
+from antctl.api.mode import Mode
+from antctl.cli import global_options, session_of
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.install.kube import Kube
-from antctl.install.status import is_healthy
-from antctl.mode import Mode
+from antctl.kube.client import Kube
 from antctl.multicluster import deploy, joinconfig, listing, membership, status, tokens
+from antctl.status.reporting import is_healthy
 from apis.multicluster import names
 
 _NO_NAMESPACE = "Namespace must be specified"

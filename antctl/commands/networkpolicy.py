@@ -6,18 +6,18 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session, resource_name
 from antctl.cli import all_namespaces_option, leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
+from antctl.output.names import policy_text
 from antctl.output.table import render, summarize
-from antctl.session import Session, resource_name
 
 PATH = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 TYPES = ("K8sNP", "ACNP", "ANNP", "BANP", "ANP", "K8sCNP")
 HEADER = ("NAME", "APPLIED-TO", "RULES", "SOURCE", "TIER-PRIORITY", "PRIORITY")
-CLUSTER_SCOPED = ("AntreaClusterNetworkPolicy", "K8sClusterNetworkPolicy")
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -77,7 +77,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
         raise CommandError(f'networkpolicy "{names[0]}" not found: use its internal name, or -S NAME')
     if not policies:
         return write("", form, lambda _: "\n\n")
-    from antctl import sorting
+    from antctl.output import sorting
 
     policies = sorting.policies(policies, sort_by)
     return write(policies, form, table)
@@ -101,17 +101,7 @@ def _row(policy: dict[str, Any]) -> tuple[str, ...]:
         policy["metadata"]["name"],
         summarize(policy.get("appliedToGroups") or []),
         str(len(policy.get("rules") or policy.get("stagedRules") or [])),
-        source(policy.get("sourceRef")),
+        policy_text(policy.get("sourceRef")),
         "" if policy.get("tierPriority") is None else str(policy["tierPriority"]),
         "" if policy.get("priority") is None else str(plain(policy["priority"])),
     )
-
-
-def source(reference: dict[str, Any] | None) -> str:
-    """Format a policy reference as its type and name, with the Namespace if it is namespaced."""
-    if not reference:
-        return ""
-    kind, name = reference.get("type", ""), reference.get("name", "")
-    if kind in CLUSTER_SCOPED:
-        return f"{kind}:{name}"
-    return f"{kind}:{reference.get('namespace', '')}/{name}"

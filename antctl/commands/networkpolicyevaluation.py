@@ -6,14 +6,14 @@ from typing import Any
 
 import click
 
-from antctl import connection
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
+from antctl.connections import arguments
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
 from antctl.output.table import render
-from antctl.session import Session
 
 API_VERSION = "controlplane.antrea.io/v1beta2"
 PATH = f"/apis/{API_VERSION}/networkpolicyevaluation"
@@ -27,14 +27,14 @@ def build(spec: Spec, mode: Mode) -> click.Command:
         click.Option(
             ["-D", "--destination"], default="", metavar="[NAMESPACE/]POD", help="the destination Pod"
         ),
-        connection.namespace_option(),
+        arguments.namespace_option(),
     ]
     return leaf(spec, mode, run, options=options, argument="SRC DST")
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
-    resolved = connection.to_flags(session, flags, names)
-    if resolved.keys() & {"flow", connection.SERVICE}:
+    resolved = arguments.to_flags(session, flags, names)
+    if resolved.keys() & {"flow", arguments.SERVICE}:
         raise CommandError("this query ignores ports and Services: use antctl explain SRC DST:PORT")
     pods = {end: _pod(resolved.get(end, ""), resolved["namespace"]) for end in ("source", "destination")}
     if None in pods.values():

@@ -6,14 +6,14 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.commands.networkpolicy import TYPES
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
 from antctl.output.table import render
-from antctl.session import Session
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:

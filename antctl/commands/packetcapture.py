@@ -13,14 +13,14 @@ from pathlib import Path
 
 import click
 
-from antctl import connection
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
+from antctl.connections.arguments import ARGUMENTS, HELP, to_flags
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.packetcapture import collect, request
 from antctl.packetcapture.remote import API, RemoteCapture
-from antctl.session import Session
 from runtime.interrupts import ending_in_order
 
 TIMEOUT, MAX_TIMEOUT = 60, 300  # seconds
@@ -63,11 +63,11 @@ def build(command: Spec, mode: Mode) -> click.Command:
         click.Option(["--nowait"], is_flag=True, help="create the PacketCapture and return at once"),
     ]
     text = (
-        f"{command.help} in a pcapng file\n\n{connection.HELP} At least one of SRC and DST must be a Pod. "
+        f"{command.help} in a pcapng file\n\n{HELP} At least one of SRC and DST must be a Pod. "
         f"A Service as DST means its ClusterIP.\n\nThe capture times out after {TIMEOUT}s; "
         f"-t sets up to {MAX_TIMEOUT}s."
     )
-    return leaf(command, mode, run, options=options, argument=connection.ARGUMENTS, output=None, text=text)
+    return leaf(command, mode, run, options=options, argument=ARGUMENTS, output=None, text=text)
 
 
 def run(session: Session, flags: dict[str, str], arguments: list[str], form: str) -> str:
@@ -77,7 +77,7 @@ def run(session: Session, flags: dict[str, str], arguments: list[str], form: str
     for value in flags.pop("number", "").split():  # upstream's -n is a count, kubectl's a Namespace
         flags["number" if value.removeprefix("-").isdecimal() else "namespace"] = value
     api = API(replace(session, timeout=0))  # -t limits the capture, not each request
-    name, captures = _plan(api, connection.to_flags(api.session, flags, arguments), timeout)
+    name, captures = _plan(api, to_flags(api.session, flags, arguments), timeout)
     if "nowait" not in flags:
         _check_output(output)
         for capture in captures:

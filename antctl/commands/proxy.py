@@ -6,11 +6,12 @@ from pathlib import Path
 
 import click
 
-from antctl.cli import duration, leaf
-from antctl.commands import Spec
+from antctl.api.durations import duration
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.cli import leaf
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 
 # As kubectl proxy's.
 ACCEPT_PATHS = "^.*"
@@ -78,7 +79,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
         raise CommandError("cannot use --controller and --agent-node at the same time")
     if flags.get("unix-socket") and flags["port"] != PORT:
         raise CommandError("cannot set --unix-socket and --port at the same time")
-    from antctl import agent, controller
+    from antctl.api import agent, controller
     from antctl.proxy import server
     from antctl.proxy.filters import Filter, patterns
     from antctl.proxy.target import Target

@@ -10,11 +10,11 @@ from typing import Any
 import click
 
 from aggregator import config
+from antctl.api.mode import Mode
 from antctl.cli import global_options, session_of
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.install.kube import AGGREGATOR_CONFIG, Kube
-from antctl.mode import Mode
+from antctl.kube.client import AGGREGATOR_CONFIG, Kube
 from client.resources import CONFIG_MAPS
 from runtime import configkeys, yamlediting
 from runtime.errors import ConfigurationError

@@ -10,12 +10,13 @@ from pathlib import Path
 
 import click
 
-from antctl.cli import go_duration, leaf
-from antctl.commands import Spec
+from antctl.api.durations import go_duration
+from antctl.api.lookup import in_lab
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.cli import leaf
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.lookup import in_lab
-from antctl.mode import Mode
-from antctl.session import Session
 
 _HELP = """Collect logs and state from the controller and all agents
 
@@ -69,7 +70,7 @@ def _in_the_pod(session: Session, flags: dict[str, str], names: list[str], form:
 
 def _remote(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     """Collect the controller's bundle unless Nodes are selected, and the agents' unless excluded."""
-    from antctl import agent
+    from antctl.api import agent
     from antctl.supportbundle import nodes
     from antctl.supportbundle.collection import Collection
 

@@ -11,12 +11,12 @@ import sys
 
 import click
 
-from antctl import connection, peerclusters
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
+from antctl.connections import arguments, peerclusters
 from antctl.errors import CommandError, Forbidden
-from antctl.mode import Mode
-from antctl.session import Session
 from antctl.traceflow.api import GRACE, LONGEST, OVER, TIMEOUT, TraceflowAPI
 from antctl.traceflow.request import DROPPED, LIVE, local_spec, spec
 
@@ -51,14 +51,14 @@ def build(command: Spec, mode: Mode) -> click.Command:
             help="trace the next new connection instead of an injected packet",
         ),
         click.Option([f"--{DROPPED}"], is_flag=True, help="with -L, trace only a dropped packet"),
-        connection.namespace_option(),
+        arguments.namespace_option(),
         peerclusters.option(),
         click.Option(
             ["--nowait"], is_flag=True, help="create the Traceflow, leave it in the cluster and print nothing"
         ),
     ]
     text = (
-        f"{command.help}\n\n{connection.HELP}\n\nThe trace times out after {TIMEOUT:.0f}s; -t sets up to 5m. "
+        f"{command.help}\n\n{arguments.HELP}\n\nThe trace times out after {TIMEOUT:.0f}s; -t sets up to 5m. "
         "The default output is a drawing in a terminal, and YAML in a pipe."
     )
     return leaf(
@@ -66,7 +66,7 @@ def build(command: Spec, mode: Mode) -> click.Command:
         mode,
         run,
         options=options,
-        argument=connection.ARGUMENTS,
+        argument=arguments.ARGUMENTS,
         output="",
         formats=("yaml", "json", "drawing"),
         text=text,
@@ -84,8 +84,8 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     explicit_namespace = "namespace" in flags
     members = peerclusters.Members(session, flags)
     if len(names) == 2:
-        names = [names[0], members.resolve(names[1], connection.default_namespace(session, flags))]
-    flags = connection.to_flags(session, flags, names)
+        names = [names[0], members.resolve(names[1], arguments.default_namespace(session, flags))]
+    flags = arguments.to_flags(session, flags, names)
     if missing := _missing(flags, seconds):
         raise CommandError(missing)
     api = TraceflowAPI(session)
@@ -130,7 +130,7 @@ def _missing(flags: dict[str, str], seconds: float) -> str:
     if LIVE not in flags:
         for end in ("source", "destination"):
             if end not in flags:
-                return f"Please provide {end}: antctl traceflow {connection.ARGUMENTS}"
+                return f"Please provide {end}: antctl traceflow {arguments.ARGUMENTS}"
         if DROPPED in flags:
             return "--dropped-only works only with live-traffic Traceflow"
     return "" if {"source", "destination"} & flags.keys() else "One of source and destination must be a Pod"

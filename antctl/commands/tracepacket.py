@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from antctl import connection
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
+from antctl.connections import arguments
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode
-from antctl.session import Session
 
 PEER = "an IP address, NAMESPACE/NAME of a Pod{}, or an OVS port"
 
@@ -31,18 +31,18 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             metavar="N",
             help="the IP family, 4 or 6; default: detected",
         ),
-        connection.namespace_option(),
+        arguments.namespace_option(),
     ]
-    text = f"{spec.help}, without sending it. The output is always text.\n\n{connection.HELP}"
-    return leaf(spec, mode, run, options=options, argument=connection.ARGUMENTS, output="yaml", text=text)
+    text = f"{spec.help}, without sending it. The output is always text.\n\n{arguments.HELP}"
+    return leaf(spec, mode, run, options=options, argument=arguments.ARGUMENTS, output="yaml", text=text)
 
 
 def run(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
     """Return the trace as plain text, whatever output format is requested."""
     if flags.get("addressFamily", "4") not in ("4", "6"):
         raise CommandError(f"unsupported value {flags['addressFamily']} for flag addressFamily")
-    query = connection.to_flags(session, flags, names)
+    query = arguments.to_flags(session, flags, names)
     del query["namespace"]
-    if query.pop(connection.SERVICE, None) is not None:  # the agent would prefer a Pod of the same name
+    if query.pop(arguments.SERVICE, None) is not None:  # the agent would prefer a Pod of the same name
         query["destination"] = f"service/{query['destination']}"
     return str(decode(session.get("/ovstracing", query))["result"])

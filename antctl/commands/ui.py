@@ -7,11 +7,11 @@ from importlib.util import find_spec
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 
 USUAL_PORT = 10380
 MISSING = (

@@ -6,12 +6,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import global_options, output_option, session_of
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import write
-from antctl.session import Session
 
 FORMATS = ("table", "json", "yaml", "junit")
 TEXT = """Check that policies allow and deny the expected connections
@@ -68,9 +68,9 @@ def run(
 ) -> int:
     """Print the results, and return the exit status. Raises CommandError."""
     from antctl.output.text import visible
+    from antctl.repository import cluster, state
     from antctl.verify import checking, expectations, printing
     from antctl.verify.results import FAILED, UNKNOWN
-    from antctl.whatif import cluster, state
 
     namespace = namespace or state.default_namespace(session, offline=bool(origin))
     suites = [expectations.read(each, namespace) for each in filename]

@@ -6,12 +6,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import leaf
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import decode, write
-from antctl.session import Session
 from runtime.version import FULL
 
 CONTROLLER_INFO = "/apis/system.antrea.io/v1beta1/controllerinfos/antrea-controller"

@@ -8,12 +8,12 @@ from typing import Any
 
 import click
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.cli import FORMATS, global_options, output_option, session_of
-from antctl.commands import Spec
+from antctl.cli.registry import Spec
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.output import write
-from antctl.session import Session
 
 DIFFERENT = 2  # exit status
 TEXT = """Print which connections a change would open or close

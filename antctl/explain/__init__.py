@@ -1,8 +1,5 @@
-"""``antctl explain``: from two words to a ConnectionReview, and from its answer to lines.
+"""``antctl explain``: print the verdict for a connection, with the rules and flows that decide it.
 
-words ─▶ ends (Pods, Services, Deployments, Nodes, addresses, names) ─▶ the controller's answer
-                                                                          │ who enforces it, by which rule?
-                                             printing ◀── flows of the Nodes' agents, with their packets
-
-With --from: words ─▶ resolving (objects of manifests) ─▶ offline (paths) ─▶ local (verdicts) ─▶ printing
+`antctl.connections` ─▶ the controller's review ─▶ remote (other clusters), flows (of agents) ─▶ printing
+With --from: `antctl.connections.resolving` ─▶ offline (paths) ─▶ local (verdicts) ─▶ printing
 """

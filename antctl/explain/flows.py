@@ -7,9 +7,9 @@ import shlex
 from dataclasses import dataclass, field
 from typing import Any
 
+from antctl.api.session import Session, status_message
 from antctl.errors import CommandError
 from antctl.output import decode
-from antctl.session import Session, status_message
 
 Document = dict[str, Any]
 
@@ -60,8 +60,8 @@ def enforcing(session: Session, direction: str, answer: Document, pod: Document 
     if "/" in node:
         flags = shlex.join(f"--{name}={value}" for name, value in query.items())
         return Flows(unknown=f"run as root on the machine {node}: {ON_MACHINE} get ovsflows {flags}")
-    from antctl import agent
-    from antctl.transport import TransportError
+    from antctl.api import agent
+    from antctl.api.transport import TransportError
 
     try:
         answered = session.request("/ovsflows", query, endpoint=agent.direct(session, node), silence=10.0)

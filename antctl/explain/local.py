@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from antctl.explain.ends import Document
+from antctl.connections.ends import Document
 from computation.graph import Graph
 from computation.pods import Endpoint
 from computation.reachability.advice import Advisor, Peer

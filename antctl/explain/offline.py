@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from antctl.connections import destination, ends
+from antctl.connections.ends import Document
+from antctl.connections.question import API_VERSION
+from antctl.connections.resolving import NODES, Member, Resolved, Resolver
 from antctl.errors import CommandError
-from antctl.explain import destination, ends, local
-from antctl.explain.ends import Document
+from antctl.explain import local
 from antctl.explain.local import DIRECTIONS, Path, Place
-from antctl.explain.question import API_VERSION
-from antctl.explain.resolving import NODES, Member, Resolved, Resolver
-from antctl.whatif.kinds import NAMESPACES, PODS, WORDS
-from antctl.whatif.state import State
+from antctl.repository.kinds import NAMESPACES, PODS, WORDS
+from antctl.repository.state import State
 from apis.addresses import to_bytes
 from apis.kubernetes.services import Service
 from apis.labels import from_label_selector

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from antctl.commands.networkpolicy import source
-from antctl.explain.ends import End
+from antctl.connections.ends import End
 from antctl.explain.flows import Flows
+from antctl.output.names import end_text, policy_text
 from antctl.output.table import render
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible
@@ -38,12 +38,6 @@ def reached(status: Document, spec: Document) -> tuple[Document, int | str | Non
     if spec.get("destination"):
         return spec["destination"], spec.get("port")
     return {"service": spec["service"]}, spec["frontend"].get("port") or spec["frontend"].get("portName")
-
-
-def end_text(end: Document) -> str:
-    if name := end.get("pod") or end.get("service"):
-        return f"{'Service ' if 'service' in end else ''}{name['namespace']}/{name['name']}"
-    return f"Node {end['node']}" if "node" in end else str(end.get("ip") or end.get("fqdn"))
 
 
 def notes(source: End, target: End, status: Document) -> list[str]:
@@ -114,7 +108,7 @@ def written_rules(answer: Document) -> list[Document]:
 def mismatches(rules: list[Document]) -> list[str]:
     """Return a sentence for each rule that does not match the connection."""
     return [
-        f"{rule['rule']} of {source(rule['policy'])} {VERBS.get(rule['action'], 'matches')} "
+        f"{rule['rule']} of {policy_text(rule['policy'])} {VERBS.get(rule['action'], 'matches')} "
         f"{rule['matches']}, but {rule['mismatch']}"
         for rule in rules
         if "mismatch" in rule
@@ -152,7 +146,7 @@ def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
 def _row(rule: Document) -> tuple[str, ...]:
     tier, priority = rule.get("tierPriority"), rule.get("priority")
     return (
-        source(rule["policy"]) + (" (staged)" if rule.get("staged") else ""),
+        policy_text(rule["policy"]) + (" (staged)" if rule.get("staged") else ""),
         str(rule["rule"]),
         "-" if tier is None else str(tier),
         "-" if priority is None else f"{priority:g}",

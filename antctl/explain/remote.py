@@ -5,12 +5,12 @@ from __future__ import annotations
 import copy
 from urllib.parse import quote
 
-from antctl import peerclusters
+from antctl.api.lookup import fetch
+from antctl.api.session import Session
+from antctl.connections import peerclusters, question
+from antctl.connections.ends import Document
 from antctl.errors import CommandError
-from antctl.explain import printing, question
-from antctl.explain.ends import Document
-from antctl.lookup import fetch
-from antctl.session import Session
+from antctl.output.names import end_text
 from apis.multicluster.identities import normalized_label
 
 _ORDER = ("Denied", "Unknown", "Allowed")
@@ -50,7 +50,7 @@ def _target(path: Document) -> tuple[str, str, int]:
 def _source(session: Session, end: Document) -> Document:
     """Describe a local Pod as other clusters see it."""
     if "pod" not in end:
-        raise CommandError(f"other clusters were not queried about {printing.end_text(end)}: name a Pod")
+        raise CommandError(f"other clusters were not queried about {end_text(end)}: name a Pod")
     pod, name = peerclusters.read_pod(session, end["pod"]), end["pod"]["namespace"]
     namespace = fetch(session, f"/api/v1/namespaces/{quote(name, safe='')}", f"cannot read Namespace {name}")
     label = normalized_label(namespace["metadata"].get("labels") or {}, pod["metadata"].get("labels") or {})

@@ -6,9 +6,9 @@ import re
 
 from msgspec.structs import replace
 
+from antctl.connections import destination
+from antctl.connections.ends import KINDS
 from antctl.errors import CommandError
-from antctl.explain import destination
-from antctl.explain.ends import KINDS
 from apis.flow.domains import domain_pattern
 from apis.flow.query import FlowQuery
 

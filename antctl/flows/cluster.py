@@ -8,9 +8,9 @@ from urllib.parse import quote
 
 import msgspec
 
+from antctl.api.session import Session, refusal
 from antctl.errors import CommandError
 from antctl.output import decode
-from antctl.session import Session, refusal
 from apis.flow.record import Flow
 
 FRESH = 30.0  # seconds for which a list is used

@@ -12,13 +12,13 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
+from antctl.api.session import Session, status_message
+from antctl.api.transport import finish
 from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster
 from antctl.flows.isolation import Isolation
 from antctl.flows.printing import Printer, note
 from antctl.flows.staged import StagedMarker, warning
-from antctl.session import Session, status_message
-from antctl.transport import finish
 from apis.flow.domains import domain_pattern
 from apis.flow.query import MAX_LIMIT, FlowList, FlowQuery, unserved
 from apis.flow.record import Flow

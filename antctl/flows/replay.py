@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from antctl.api.session import Session
 from antctl.flows.cluster import Cluster, Object
-from antctl.session import Session
-from antctl.whatif.cluster import Forbidden, disabled_gates, list_objects
-from antctl.whatif.kinds import BY_NAME, KINDS, PODS
+from antctl.repository.cluster import Forbidden, disabled_gates, list_objects
+from antctl.repository.kinds import BY_NAME, KINDS, PODS
 from apis.flow import words
 from apis.flow.domains import is_domain_name
 from apis.flow.query import HIDDEN

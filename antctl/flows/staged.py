@@ -16,11 +16,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import asdict
 
-from antctl.commands.networkpolicy import source as policy_text
+from antctl.api.session import Session
+from antctl.connections import question
 from antctl.errors import CommandError
-from antctl.explain import question
 from antctl.flows.cluster import Cluster, Object
-from antctl.session import Session
+from antctl.output.names import policy_text
 from apis.flow import words
 from apis.flow.query import HIDDEN, FlowSum
 from apis.flow.record import Flow

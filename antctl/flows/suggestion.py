@@ -15,6 +15,7 @@ from functools import cache
 
 from msgspec.structs import replace
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster, Labels, Object, labels_of
 from antctl.flows.excess import excess
@@ -27,7 +28,6 @@ from antctl.flows.screening import objections
 from antctl.flows.services import Services, Use
 from antctl.flows.staged import StagedMarker
 from antctl.flows.workloads import Workload, Workloads
-from antctl.session import Session
 from apis.flow import words
 from apis.flow.domains import is_domain_name
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowQuery

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from antctl.install.kube import CORE, NAMESPACE, REQUEST_TIMEOUT, Kube, Object, name_of
-from antctl.lookup import url_of
-from antctl.session import status_message
+from antctl.api.lookup import url_of
+from antctl.api.session import status_message
+from antctl.kube.client import CORE, NAMESPACE, REQUEST_TIMEOUT, Kube, Object, name_of
 from client.resources import ENDPOINT_SLICES, SERVICE_CIDRS, SERVICES
 
 if TYPE_CHECKING:

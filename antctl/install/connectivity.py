@@ -6,10 +6,10 @@ import re
 from collections.abc import Collection, Iterator
 from ipaddress import ip_address, ip_network
 
-from antctl.checks.check_namespace import CheckNamespace, tcp_server
+from antctl.connections import question
 from antctl.errors import CommandError
-from antctl.explain import question
-from antctl.install.kube import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
+from antctl.kube.check_namespace import CheckNamespace, tcp_server
+from antctl.kube.client import AGENT, CORE, Kube, Object, Progress, abbreviate, name_of
 
 MAX_NODES = 5
 _PORT, _CLOSED_PORT = 8080, 8081

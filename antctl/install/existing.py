@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from antctl.errors import CommandError
-from antctl.install.kube import (
+from antctl.kube.client import (
     AGENT,
     AGGREGATOR_CONFIG,
     CONFIG,

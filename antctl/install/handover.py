@@ -7,8 +7,8 @@ until its Node's new agent Pod has started the container that takes over. Functi
 from __future__ import annotations
 
 from antctl.errors import CommandError
-from antctl.install.kube import CORE, OVS, Kube, Object, Progress, abbreviate, name_of, poll
-from antctl.install.pods import container_statuses
+from antctl.kube.client import CORE, OVS, Kube, Object, Progress, abbreviate, name_of, poll
+from antctl.kube.pods import container_statuses
 
 OVS_PODS = "app=antrea,component=antrea-ovs"
 

@@ -13,7 +13,7 @@ import msgspec
 from antctl.errors import CommandError
 from antctl.install import platforms
 from antctl.install.existing import Existing, agent_pod_spec
-from antctl.install.kube import CONFIG, Object, abbreviate, annotation
+from antctl.kube.client import CONFIG, Object, abbreviate, annotation
 
 HOSTS = "antrea.io/hosts"  # an annotation of the ConfigMap, which antctl uninstall deletes last
 AUTO = "auto"

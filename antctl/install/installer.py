@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
 from antctl.install import (
     addresses,
@@ -15,18 +16,16 @@ from antctl.install import (
     existing,
     handover,
     leftovers,
-    manifests,
-    migration,
     plan,
     platforms,
     preflight,
-    status,
     versions,
 )
 from antctl.install.hosts import Hosts
-from antctl.install.kube import AGENT, CONFIG, Kube, Object, Progress, abbreviate
 from antctl.install.settings import Settings
-from antctl.session import Session
+from antctl.kube import manifests
+from antctl.kube.client import AGENT, CONFIG, Kube, Object, Progress, abbreviate
+from antctl.status import migration, reporting
 from apis.antrea.migration import ClusterNetwork
 from client import kubeconfigfile
 
@@ -144,10 +143,10 @@ def settings_for(options: Options, current: existing.Existing) -> Settings:
 
 
 def _verify(kube: Kube, image: str, settings: Settings, options: Options, progress: Progress) -> str:
-    report = status.wait(kube, options.wait, progress, policies=False)
-    if not status.is_healthy(report):
+    report = reporting.wait(kube, options.wait, progress, policies=False)
+    if not reporting.is_healthy(report):
         message = f"antrea-py is installed, but not healthy after {options.wait:g} s"
-        raise CommandError(message, status.to_text(report))
+        raise CommandError(message, reporting.to_text(report))
     checked = ["Not checked: whether Pods start and can connect."]
     if not options.skip_connectivity_check:
         try:
@@ -158,9 +157,9 @@ def _verify(kube: Kube, image: str, settings: Settings, options: Options, progre
                 "Run antctl install again to repeat the test; --skip-connectivity-check omits it."
             ) from error
     # A team's faulty policy is reported, but does not fail the installation.
-    report = status.wait(kube, POLICY_TIMEOUT, progress)
+    report = reporting.wait(kube, POLICY_TIMEOUT, progress)
     done = "Installed. To test Services, DNS and policies, run: antctl check installation"
-    return "\n".join(["", status.to_text(report), *checked, done, ""])
+    return "\n".join(["", reporting.to_text(report), *checked, done, ""])
 
 
 def has_cluster(session: Session) -> bool:

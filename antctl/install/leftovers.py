@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from antctl.checks.check_namespace import labels
-from antctl.install.kube import CORE, Kube, Progress, name_of
-from antctl.install.pods import RUN_LABEL
+from antctl.kube.check_namespace import labels
+from antctl.kube.client import CORE, Kube, Progress, name_of
+from antctl.kube.pods import RUN_LABEL
 
 
 def delete(kube: Kube, progress: Progress) -> None:

@@ -6,10 +6,12 @@ import hashlib
 import json
 
 from antctl.errors import CommandError
-from antctl.install import handover, manifests, platforms, versions
+from antctl.install import handover, platforms, versions
 from antctl.install.existing import INSTALLED_SPEC, Existing, is_managed
 from antctl.install.hosts import HOSTS, Hosts
-from antctl.install.kube import (
+from antctl.install.settings import FILES, Settings
+from antctl.kube import manifests
+from antctl.kube.client import (
     AGENT,
     AGGREGATOR,
     AGGREGATOR_CONFIG,
@@ -25,8 +27,7 @@ from antctl.install.kube import (
     name_of,
     path_of,
 )
-from antctl.install.merge import merge
-from antctl.install.settings import FILES, Settings
+from antctl.kube.merge import merge
 from runtime.version import VERSION
 
 

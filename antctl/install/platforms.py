@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from antctl.checks.check_namespace import CONTROL_PLANE
-from antctl.install.kube import Kube, Object, Progress, condition
 from antctl.install.settings import Settings
+from antctl.kube.check_namespace import CONTROL_PLANE
+from antctl.kube.client import Kube, Object, Progress, condition
 
 GENERIC = "generic"
 # Used only if no container runtime reports its directories. Without Flannel, k3s and RKE2 use the defaults.

@@ -8,14 +8,24 @@ from typing import TypedDict
 
 import msgspec
 
-from antctl.checks.cluster import OLDEST
 from antctl.errors import CommandError
 from antctl.install import addresses
 from antctl.install.existing import Existing, agent_pod_spec
 from antctl.install.hosts import CONF_DIR
-from antctl.install.kube import AGENT, CONFIG, CORE, Kube, Object, Progress, abbreviate, annotation, name_of
-from antctl.install.pods import NodeCommand, is_unreachable
 from antctl.install.settings import FILES, Settings
+from antctl.kube.client import (
+    AGENT,
+    CONFIG,
+    CORE,
+    OLDEST_KUBERNETES,
+    Kube,
+    Object,
+    Progress,
+    abbreviate,
+    annotation,
+    name_of,
+)
+from antctl.kube.pods import NodeCommand, is_unreachable
 from apis.antrea.migration import ClusterNetwork
 from client.resources import EGRESSES
 
@@ -78,10 +88,9 @@ def check_version(kube: Kube) -> tuple[int, int]:
         raise CommandError("this is a lab, which antrea-lab manages: set KUBECONFIG to a real cluster")
     found = re.match(r"v(\d+)\.(\d+)", text)
     version = (int(found[1]), int(found[2])) if found else (0, 0)
-    if version < OLDEST:
-        raise CommandError(
-            f"Kubernetes {text!r} is not supported: upgrade to {OLDEST[0]}.{OLDEST[1]} or later"
-        )
+    if version < OLDEST_KUBERNETES:
+        major, minor = OLDEST_KUBERNETES
+        raise CommandError(f"Kubernetes {text!r} is not supported: upgrade to {major}.{minor} or later")
     return version
 
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from agent import config as agent_config
 from antctl.errors import CommandError
-from antctl.install import manifests
-from antctl.install.kube import CONFIG, Object
+from antctl.kube import manifests
+from antctl.kube.client import CONFIG, Object
 from apis.cni import network_problem
 from controller import config as controller_config
 from runtime import config, configkeys, userfiles, yamlwriting

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from antctl.errors import CommandError
-from antctl.install import existing, handover, leftovers, manifests, preflight
+from antctl.install import existing, handover, leftovers, preflight
 from antctl.install.hosts import HOSTS, Hosts, host_paths
-from antctl.install.kube import (
+from antctl.install.settings import Settings
+from antctl.kube import manifests
+from antctl.kube.client import (
     AGGREGATOR,
     CONFIG,
     CONTROLLER,
@@ -22,9 +24,8 @@ from antctl.install.kube import (
     name_of,
     poll,
 )
-from antctl.install.migration import RECORD
-from antctl.install.pods import NodeCommand, is_unreachable
-from antctl.install.settings import Settings
+from antctl.kube.pods import NodeCommand, is_unreachable
+from antctl.status.migration import RECORD
 
 # Without a controller, these would block writes and the deletion of Namespaces.
 _FIRST = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration", "APIService")

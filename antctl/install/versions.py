@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from antctl.controller import CONTROLLER_INFO
+from antctl.api.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
 from antctl.install.existing import Existing
-from antctl.install.kube import CONFIG, Kube, Object, annotation
+from antctl.kube.client import CONFIG, Kube, Object, annotation
 from runtime.version import VERSION
 
 # On the ConfigMap, from which a rollback with an antctl that records no version removes it.

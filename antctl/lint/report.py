@@ -7,8 +7,8 @@ from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
-from antctl.whatif.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
-from antctl.whatif.state import Key, State
+from antctl.repository.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
+from antctl.repository.state import Key, State
 from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import Tier, tier_name

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from antctl.errors import CommandError
 from antctl.install import preflight
-from antctl.install.kube import abbreviate, condition
+from antctl.kube.client import abbreviate, condition
 from antctl.migrate import dependencies, drain, objects, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement

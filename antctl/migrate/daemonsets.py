@@ -7,8 +7,8 @@ import json
 from collections.abc import Sequence
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, abbreviate, annotation, condition, name_of, path_of, poll
-from antctl.install.pods import IMAGE_ERRORS, container_statuses, diagnose
+from antctl.kube.client import Kube, Object, abbreviate, annotation, condition, name_of, path_of, poll
+from antctl.kube.pods import IMAGE_ERRORS, container_statuses, diagnose
 from antctl.migrate import objects
 from apis.antrea.migration import LABEL
 

@@ -10,8 +10,8 @@ from contextlib import suppress
 from urllib.parse import urlsplit
 
 from antctl.errors import CommandError
-from antctl.install import manifests
-from antctl.install.kube import CONTROLLER, CORE, DAEMON_SETS, Kube, Object, abbreviate, name_of
+from antctl.kube import manifests
+from antctl.kube.client import CONTROLLER, CORE, DAEMON_SETS, Kube, Object, abbreviate, name_of
 from antctl.migrate import webhooks
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.objects import qualified

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from antctl.controller import CONTROLLER_INFO
+from antctl.api.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
 from antctl.install import existing, preflight
-from antctl.install.kube import (
+from antctl.install.uninstaller import CREATED_BY_CONTROLLER
+from antctl.kube.client import (
     CONFIG,
     CONTROLLER,
     NAMESPACE,
@@ -20,9 +21,8 @@ from antctl.install.kube import (
     name_of,
     path_of,
 )
-from antctl.install.migration import Record
-from antctl.install.uninstaller import CREATED_BY_CONTROLLER
 from antctl.migrate import objects, upstream
+from antctl.status.migration import Record
 
 UNKNOWN = "another CNI plugin"
 _BACKEND = "flannel.alpha.coreos.com/backend-type"

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, abbreviate, condition, poll
+from antctl.kube.client import Kube, Object, Progress, abbreviate, condition, poll
 from antctl.migrate.objects import qualified
 from apis.labels import LabelSelector, literal_selector
 

@@ -16,9 +16,9 @@ from dataclasses import dataclass
 import msgspec
 
 from antctl.errors import CommandError, ServerFailure
-from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of, poll
-from antctl.install.migration import POOL_REQUIREMENT
+from antctl.kube.client import Kube, Object, Progress, abbreviate, annotation, name_of, poll
 from antctl.migrate.nodes import Nodes
+from antctl.status.migration import POOL_REQUIREMENT
 from apis.antrea.egresses import Assignment, Egress, EgressStatus
 from apis.antrea.migration import Stage
 from apis.labels import LabelSelector, literal_selector

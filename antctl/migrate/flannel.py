@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from antctl.install.kube import annotation
+from antctl.kube.client import annotation
 from antctl.migrate import daemonsets, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement

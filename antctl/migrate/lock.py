@@ -11,8 +11,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from antctl.errors import CommandError, Conflict
-from antctl.install.kube import NAMESPACE, Kube, Object, Progress, poll
-from antctl.install.migration import NAME
+from antctl.kube.client import NAMESPACE, Kube, Object, Progress, poll
+from antctl.status.migration import NAME
 
 LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"
 LEASE = f"{LEASES}/{NAME}"

@@ -8,10 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from antctl.errors import CommandError
-from antctl.install import addresses, connectivity, existing, health, installer, manifests, status
+from antctl.health import components
+from antctl.install import addresses, connectivity, existing, installer
 from antctl.install.existing import Existing
 from antctl.install.installer import Options, Prepared
-from antctl.install.kube import (
+from antctl.install.plan import apply as apply_objects
+from antctl.install.settings import Settings
+from antctl.kube import manifests
+from antctl.kube.client import (
     AGENT,
     CONFIG,
     DAEMON_SETS,
@@ -23,15 +27,14 @@ from antctl.install.kube import (
     condition,
     poll,
 )
-from antctl.install.migration import Phase, Record
-from antctl.install.plan import apply as apply_objects
-from antctl.install.pods import is_unreachable
-from antctl.install.settings import Settings
+from antctl.kube.pods import is_unreachable
 from antctl.migrate import daemonsets, drain, objects
 from antctl.migrate.dependencies import WebhookCheck
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
+from antctl.status import reporting
+from antctl.status.migration import Phase, Record
 from apis.antrea.migration import WITH_AGENT, Stage
 
 _SETTLE_TIMEOUT = 90.0  # seconds for a ready agent to report no problem
@@ -231,13 +234,15 @@ class Method(ABC):
             )
 
     def require_health(self) -> None:
-        report = status.wait(self.kube, self.timeout, self.progress, policies=False)
-        if not status.is_healthy(report):
-            raise CommandError(f"antrea-py is not healthy after {self.timeout:g} s", status.to_text(report))
+        report = reporting.wait(self.kube, self.timeout, self.progress, policies=False)
+        if not reporting.is_healthy(report):
+            raise CommandError(
+                f"antrea-py is not healthy after {self.timeout:g} s", reporting.to_text(report)
+            )
 
     def _require_controller(self) -> None:
-        poll(lambda: not health.controllers(self.kube).problems, min(self.timeout, _SETTLE_TIMEOUT))
-        if problems := health.controllers(self.kube).problems:
+        poll(lambda: not components.controllers(self.kube).problems, min(self.timeout, _SETTLE_TIMEOUT))
+        if problems := components.controllers(self.kube).problems:
             raise error_of(problems[0])
 
     def _require_reachable(self, nodes: list[str]) -> None:
@@ -245,10 +250,10 @@ class Method(ABC):
             raise CommandError(f"the Node {abbreviate(down)} is unreachable. Bring it back, or delete it")
 
     def _require_healthy_agents(self, nodes: list[str]) -> None:
-        problems: list[health.Problem] = []
+        problems: list[components.Problem] = []
 
         def are_healthy() -> bool:
-            problems[:] = health.agent_reports(self.kube, nodes)
+            problems[:] = components.agent_reports(self.kube, nodes)
             return not problems
 
         if not poll(are_healthy, min(self.timeout, _SETTLE_TIMEOUT), interval=1.0):
@@ -350,5 +355,5 @@ class Method(ABC):
         return [each for each in found if each.get("kind") == "CustomResourceDefinition"]
 
 
-def error_of(problem: health.Problem) -> CommandError:
+def error_of(problem: components.Problem) -> CommandError:
     return CommandError(f"{problem.subject}: {problem.reason.rstrip('.')}. Next: {problem.remedy}")

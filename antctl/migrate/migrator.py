@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
 
-from antctl.checks.encryption import INFOS
+from antctl.api.lookup import AGENT_INFOS
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.install import installer, leftovers, preflight, status
+from antctl.install import installer, leftovers, preflight
 from antctl.install.hosts import Hosts
 from antctl.install.installer import Options
-from antctl.install.kube import AGENT, Kube, Progress, abbreviate, name_of
-from antctl.install.migration import NAME, RECORD, Phase, Record, require_no_traces
+from antctl.kube.client import AGENT, Kube, Progress, abbreviate, name_of
 from antctl.migrate import detection, lock, policies
 from antctl.migrate.cutover import CutOver
 from antctl.migrate.flannel import Flannel
@@ -22,7 +22,8 @@ from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
 from antctl.migrate.upstream import Upstream
-from antctl.session import Session
+from antctl.status import reporting
+from antctl.status.migration import NAME, RECORD, Phase, Record, require_no_traces
 from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.migration import Stage
 from runtime.interrupts import ending_in_order
@@ -122,8 +123,8 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
                 terminal.show(f"Not moved yet: {abbreviate(left)}. To continue, run: antctl migrate\n")
                 return
         method.complete()
-    report = status.wait(kube, installer.POLICY_TIMEOUT, terminal.progress)
-    terminal.show(f"\n{status.to_text(report)}\n{policies.reminder(kube)}")
+    report = reporting.wait(kube, installer.POLICY_TIMEOUT, terminal.progress)
+    terminal.show(f"\n{reporting.to_text(report)}\n{policies.reminder(kube)}")
     terminal.show("All Nodes run antrea-py. To go back, run: antctl migrate --rollback\n")
 
 
@@ -173,7 +174,7 @@ def _remove_leftovers(kube: Kube, options: Options, terminal: Terminal) -> None:
     """Clean up after a migration by hand."""
     nodes = [
         name_of(info)
-        for info in kube.items(INFOS)
+        for info in kube.items(AGENT_INFOS)
         if any(
             each["type"] == AgentCondition.UPSTREAM_REMOVED and each["status"] != "True"
             for each in info.get("agentConditions") or ()

@@ -8,9 +8,9 @@ from dataclasses import replace
 from antctl.errors import CommandError
 from antctl.install import addresses, existing
 from antctl.install.hosts import Hosts
-from antctl.install.kube import AGENT, CONFIG, Kube, abbreviate
 from antctl.install.settings import Settings
 from antctl.install.uninstaller import clean_node, privileged_command
+from antctl.kube.client import AGENT, CONFIG, Kube, abbreviate
 from antctl.migrate.nodes import Nodes
 
 

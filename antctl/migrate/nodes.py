@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from antctl.errors import CommandError
 from antctl.install.addresses import collapse
-from antctl.install.kube import Kube, Object, abbreviate, annotation, name_of
-from antctl.install.migration import stage_of
-from antctl.install.pods import is_unreachable
+from antctl.kube.client import Kube, Object, abbreviate, annotation, name_of
+from antctl.kube.pods import is_unreachable
+from antctl.status.migration import stage_of
 from apis.antrea.migration import LABEL, Stage
 
 _CORDONED = "node.antrea.io/migration-cordon"  # an annotation: the cordon is antctl's, so antctl removes it

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from antctl.errors import Conflict
-from antctl.install.kube import Kube, Object, name_of, path_of
+from antctl.kube.client import Kube, Object, name_of, path_of
 from apis.antrea.tiers import BUILT_IN
 
 _SET_BY_SERVER = ("uid", "resourceVersion", "generation", "creationTimestamp")

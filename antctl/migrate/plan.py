@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from antctl.install.kube import Object, abbreviate
+from antctl.kube.client import Object, abbreviate
 from antctl.migrate.objects import qualified
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible

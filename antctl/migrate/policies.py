@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from antctl.errors import CommandError, ServerFailure
-from antctl.install.health import COMPUTED_POLICIES
-from antctl.install.kube import Kube, Object, Progress, abbreviate, annotation, name_of
+from antctl.health.components import COMPUTED_POLICIES
+from antctl.kube.client import Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.migrate import objects
 from antctl.migrate.plan import Plan
-from antctl.whatif import printing, state
-from antctl.whatif.kinds import WORDS
+from antctl.repository import state
+from antctl.repository.kinds import WORDS
+from antctl.whatif import printing
 from antctl.whatif.preview import compare
 from apis.kubernetes.enforcement import ANNOTATION, AUDIT
 from client.resources import (

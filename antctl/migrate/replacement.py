@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from antctl.install import installer, preflight
 from antctl.install.installer import Prepared
-from antctl.install.kube import AGENT, Object, abbreviate, name_of, path_of
 from antctl.install.uninstaller import TRANSIENT, Uninstaller
+from antctl.kube.client import AGENT, Object, abbreviate, name_of, path_of
 from antctl.migrate import daemonsets, objects, policies
 from antctl.migrate.method import Method
 from antctl.migrate.plan import Plan

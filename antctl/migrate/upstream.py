@@ -10,11 +10,15 @@ import copy
 from collections.abc import Sequence
 
 from antctl.errors import CommandError
-from antctl.install import existing, health, installer, manifests, preflight
+from antctl.health import components
+from antctl.install import existing, installer, preflight
 from antctl.install.existing import Existing
 from antctl.install.hosts import host_paths
 from antctl.install.installer import Prepared
-from antctl.install.kube import (
+from antctl.install.settings import Settings
+from antctl.install.uninstaller import CREATED_BY_CONTROLLER
+from antctl.kube import manifests
+from antctl.kube.client import (
     AGENT,
     AGGREGATOR,
     CONTROLLER,
@@ -28,13 +32,11 @@ from antctl.install.kube import (
     path_of,
     poll,
 )
-from antctl.install.migration import PREVIOUS, RECORD, is_renamed
-from antctl.install.settings import Settings
-from antctl.install.uninstaller import CREATED_BY_CONTROLLER
 from antctl.migrate import daemonsets, egress, objects, upstream_features
 from antctl.migrate.method import Method, Run, error_of
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.plan import Plan
+from antctl.status.migration import PREVIOUS, RECORD, is_renamed
 from apis.antrea.migration import WITH_AGENT, Stage
 from client.resources import AGENT_INFOS
 
@@ -105,7 +107,7 @@ class Upstream(Method):
         )
         if AGGREGATOR in self.installed():
             plan.obstacles.append("Remove antrea-py's flow aggregator (docs/operations/uninstall.md).")
-        if nodes and (problems := health.controllers(self.kube).problems):
+        if nodes and (problems := components.controllers(self.kube).problems):
             plan.obstacles.append(
                 f"Upstream's agents need a controller to start, but {problems[0].subject} is not ready: "
                 f"{problems[0].reason}. Next: {problems[0].remedy}"
@@ -245,10 +247,10 @@ class Upstream(Method):
 
     def _wait_for_upstream(self) -> None:
         self.progress("Waiting for upstream's controller")
-        problems: list[health.Problem] = []
+        problems: list[components.Problem] = []
 
         def is_ready() -> bool:
-            found = (health.workload(self.kube, path) for path in (CONTROLLER, AGENT))
+            found = (components.workload(self.kube, path) for path in (CONTROLLER, AGENT))
             problems[:] = [problem for component in found if component for problem in component.problems]
             return not problems
 

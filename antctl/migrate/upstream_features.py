@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_network
 
-from antctl.install import existing, health
-from antctl.install.kube import (
+from antctl.health import components
+from antctl.install import existing
+from antctl.install.settings import KEYS, Settings
+from antctl.kube.client import (
     AGENT,
     AGGREGATOR,
     CONFIG,
@@ -18,7 +20,6 @@ from antctl.install.kube import (
     name_of,
     path_of,
 )
-from antctl.install.settings import KEYS, Settings
 from antctl.migrate import daemonsets, objects
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
@@ -149,7 +150,7 @@ def describe_installation(kube: Kube, saved: Mapping[str, Object], nodes: Nodes,
             plan.obstacles.append(
                 f"antrea-py needs an agent on every Linux Node, but {abbreviate(without)} has none."
             )
-        elif (component := health.workload(kube, AGENT)) and component.problems:
+        elif (component := components.workload(kube, AGENT)) and component.problems:
             problem = component.problems[0]
             plan.obstacles.append(f"Upstream's agents must be ready. {problem.subject}: {problem.reason}.")
     if release := existing.helm_release(agent):

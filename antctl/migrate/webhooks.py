@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 import msgspec
 
-from antctl.install.kube import NAMESPACE, Kube, Object, name_of
-from antctl.install.pods import RUN_LABEL
+from antctl.kube.client import NAMESPACE, Kube, Object, name_of
+from antctl.kube.pods import RUN_LABEL
 from apis.antrea.migration import LABEL, Stage
 from apis.labels import LabelSelector, literal_selector
 from client.resources import ENDPOINT_SLICES, MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS

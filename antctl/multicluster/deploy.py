@@ -9,9 +9,10 @@ from dataclasses import dataclass
 import yaml
 
 from antctl.errors import CommandError
-from antctl.install import existing, health
-from antctl.install.kube import AGENT, CHECKSUM, Kube, Object, Progress, containers, name_of, path_of, poll
-from antctl.install.manifests import to_yaml
+from antctl.health import components
+from antctl.install import existing
+from antctl.kube.client import AGENT, CHECKSUM, Kube, Object, Progress, containers, name_of, path_of, poll
+from antctl.kube.manifests import to_yaml
 from antctl.multicluster import files, manifests, settings
 from apis.multicluster import names
 from client.resources import SERVICE_EXPORTS
@@ -139,8 +140,8 @@ def _is_current_standard_crd(obj: Object) -> bool:
 
 
 def _wait(kube: Kube, path: str, timeout: float) -> None:
-    def problems() -> list[health.Problem]:
-        if (component := health.workload(kube, path)) is None:
+    def problems() -> list[components.Problem]:
+        if (component := components.workload(kube, path)) is None:
             raise CommandError(f"{path} was deleted during its rollout")
         return component.problems
 

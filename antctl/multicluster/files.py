@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from antctl.errors import CommandError
-from antctl.install.kube import Object
+from antctl.kube.client import Object
 from runtime import userfiles
 
 MAX_SIZE = 4 << 20  # bytes

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from antctl.checks.encryption import SILENT
-from antctl.install import pathmtu
-from antctl.install.health import Component, Problem
-from antctl.install.kube import Kube, Object, abbreviate, annotation, condition, name_of
+from antctl.health import pathmtu
+from antctl.health.components import Component, Problem
+from antctl.health.conditions import SILENT
+from antctl.kube.client import Kube, Object, abbreviate, annotation, condition, name_of
 from apis.multicluster import details, names
 from client.resources import CLUSTER_INFO_IMPORTS, GATEWAYS
 

@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import field
 
+from antctl.api.session import with_scheme
 from antctl.errors import CommandError
-from antctl.install.kube import Object, name_of
-from antctl.install.manifests import to_yaml
+from antctl.kube.client import Object, name_of
+from antctl.kube.manifests import to_yaml
 from antctl.multicluster import files, tokens
-from antctl.session import with_scheme
 from apis.multicluster.names import is_dns_label
 
 _T = TypeVar("_T")

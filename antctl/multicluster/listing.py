@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from antctl import output
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, annotation, name_of
+from antctl.kube.client import Kube, Object, annotation, name_of
 from antctl.multicluster import joinconfig, status, tokens
 from antctl.multicluster.objects import is_managed, require_items
 from antctl.output import table

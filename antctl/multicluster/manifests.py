@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from string import Template
 
-from antctl.install import manifests
-from antctl.install.kube import Object
+from antctl.kube import manifests
+from antctl.kube.client import Object
 from apis.multicluster import names
 from runtime import userfiles
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
+from antctl.api.session import with_scheme
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, name_of, path_of, poll
+from antctl.kube.client import Kube, Object, Progress, name_of, path_of, poll
 from antctl.multicluster import files, joinconfig, preflight, status, tokens
 from antctl.multicluster.joinconfig import JoinConfig, TokenSecret
 from antctl.multicluster.objects import (
@@ -17,7 +18,6 @@ from antctl.multicluster.objects import (
     require_items,
     transaction,
 )
-from antctl.session import with_scheme
 from client.resources import CLUSTER_INFO_IMPORTS, CLUSTER_SETS, GATEWAYS, SECRETS
 
 

@@ -7,7 +7,7 @@ from ipaddress import IPv4Network, ip_network
 
 from antctl.errors import CommandError
 from antctl.install.addresses import probe_service_range
-from antctl.install.kube import CONFIG, Kube, Object
+from antctl.kube.client import CONFIG, Kube, Object
 from apis.multicluster.details import ClusterDetails
 from client.resources import AGENT_INFOS, NODES, SERVICE_CIDRS
 from computation.clusterset.peers import Cluster, Networks

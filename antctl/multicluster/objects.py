@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, annotation, name_of, path_of, poll
+from antctl.kube.client import Kube, Object, Progress, annotation, name_of, path_of, poll
 from apis.multicluster import names
 from client.resources import Resource
 from runtime.interrupts import ending_in_order

@@ -6,13 +6,13 @@ import re
 import ssl
 from collections.abc import Iterator
 
+from antctl.api.session import Session, status_message, with_scheme
+from antctl.api.transport import TransportError
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, annotation, name_of, poll
+from antctl.kube.client import Kube, Object, Progress, annotation, name_of, poll
 from antctl.multicluster import network, settings
 from antctl.multicluster.joinconfig import JoinConfig, TokenSecret
 from antctl.output import decode
-from antctl.session import Session, status_message, with_scheme
-from antctl.transport import TransportError
 from apis.multicluster import names
 from apis.multicluster.details import ClusterDetails
 from client.endpoint import Endpoint, bearer, tls_context

@@ -9,7 +9,7 @@ from typing import Literal
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object
+from antctl.kube.client import Kube, Object
 from antctl.multicluster import manifests
 from client.resources import CONFIG_MAPS
 from runtime import periods, userfiles

@@ -6,14 +6,13 @@ import dataclasses
 from contextlib import suppress
 
 from antctl.errors import CommandError
-from antctl.install import health
-from antctl.install.health import Component, Problem
-from antctl.install.kube import Kube, Object, condition, name_of, poll
-from antctl.install.status import Report, is_healthy, to_text
+from antctl.health.components import Component, Problem, workload
+from antctl.kube.client import Kube, Object, condition, name_of, poll
 from antctl.multicluster import gateways
 from antctl.multicluster.deploy import deployment_path
 from antctl.multicluster.objects import require_items
 from antctl.output import table
+from antctl.status.reporting import Report, is_healthy, to_text
 from apis.multicluster import names
 from client.resources import CLUSTER_SETS, RESOURCE_IMPORTS, SERVICE_EXPORTS, SERVICE_IMPORTS
 
@@ -95,7 +94,7 @@ def _collect(kube: Kube, namespace: str) -> list[Status]:
 def _status(kube: Kube, cluster_set: Object) -> Status:
     namespace, components = cluster_set["metadata"]["namespace"], {}
     peers: list[gateways.Peer] = []
-    if controller := health.workload(kube, deployment_path(namespace)):
+    if controller := workload(kube, deployment_path(namespace)):
         components["Controller"] = controller
     if is_member(cluster_set):
         components["Leader"] = _leader(cluster_set)

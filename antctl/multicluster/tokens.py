@@ -6,8 +6,8 @@ All functions raise CommandError.
 from __future__ import annotations
 
 from antctl.errors import CommandError
-from antctl.install.kube import Kube, Object, Progress, annotation, name_of, path_of, poll
-from antctl.install.manifests import to_yaml
+from antctl.kube.client import Kube, Object, Progress, annotation, name_of, path_of, poll
+from antctl.kube.manifests import to_yaml
 from antctl.multicluster import files
 from antctl.multicluster.objects import Transaction, is_managed, metadata, transaction
 from apis.multicluster import names

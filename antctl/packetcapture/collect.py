@@ -7,10 +7,10 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import BinaryIO
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
 from antctl.packetcapture.diagnosis import diagnose
 from antctl.packetcapture.remote import RemoteCapture
-from antctl.session import Session
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, STARTED
 from runtime.interrupts import pause

@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from antctl.api.session import Session
+from antctl.connections import question
 from antctl.errors import CommandError
-from antctl.explain import printing, question
+from antctl.output.names import end_text
 from antctl.output.text import visible
-from antctl.session import Session
 
 REVIEW_TIMEOUT = 10  # seconds
 _PROTOCOLS = {None: "TCP", 1: "ICMP", 6: "TCP", 17: "UDP", 58: "ICMP"}
@@ -20,7 +21,7 @@ def diagnose(session: Session, spec: Mapping[str, Any], captured: Mapping[str, i
     forward = spec["direction"] == "SourceToDestination"
     if not (spec["source"] and spec["destination"]) or (forward and captured.get("Destination")):
         return ""
-    source, destination = (printing.end_text(spec[end]) for end in ("source", "destination"))
+    source, destination = (end_text(spec[end]) for end in ("source", "destination"))
     if review := _review_spec(spec):
         try:
             status = question.ask(replace(session, timeout=REVIEW_TIMEOUT), review)["status"]

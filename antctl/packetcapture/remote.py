@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
+from antctl.api.session import Session, refusal, resolve_kubeconfig
+from antctl.api.transport import Answer, TransportError
 from antctl.errors import CommandError, Forbidden
-from antctl.session import Session, refusal, resolve_kubeconfig
-from antctl.transport import Answer, TransportError
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, PacketCapture, PacketCaptureStatus, PodReference
 from client.resources import LOCAL_PACKET_CAPTURES, PACKET_CAPTURE_FILES, PACKET_CAPTURES, PODS, SERVICES

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from antctl.connection import SERVICE
+from antctl.connections.arguments import SERVICE
 from antctl.packetcapture import flow
 from apis.antrea.packetcaptures import PacketCaptureSpec
 

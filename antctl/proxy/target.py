@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from multidict import CIMultiDict
 
+from antctl.api.transport import finish
 from antctl.errors import CommandError
-from antctl.transport import finish
 
 if TYPE_CHECKING:
     from client.endpoint import Endpoint

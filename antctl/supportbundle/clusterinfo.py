@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from antctl.api.lookup import fetch
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.lookup import fetch
 from antctl.output.text import to_yaml
-from antctl.session import Session
 
 _ANTREA = {"labelSelector": "app=antrea"}
 _NAMESPACE = "/namespaces/kube-system"

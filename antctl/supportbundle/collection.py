@@ -10,10 +10,10 @@ from pathlib import Path
 
 import click
 
-from antctl import agent as agents
-from antctl import controller
+from antctl.api import agent as agents
+from antctl.api import controller
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.session import Session
 from antctl.supportbundle import podlogs
 from antctl.supportbundle.nodes import Agent
 from antctl.supportbundle.source import Source

@@ -8,10 +8,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from antctl.agent import AGENT_INFOS
+from antctl.api.lookup import AGENT_INFOS, fetch
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.lookup import fetch
-from antctl.session import Session
 from runtime import userfiles
 from runtime.userfiles import UserFileError
 

@@ -7,13 +7,12 @@ import tempfile
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from antctl.agent import AGENT_INFOS
-from antctl.cli import duration
-from antctl.controller import CONTROLLER_INFO
+from antctl.api.controller import CONTROLLER_INFO
+from antctl.api.durations import duration
+from antctl.api.lookup import AGENT_INFOS, fetch
+from antctl.api.session import Session, status_message
 from antctl.errors import CommandError
-from antctl.lookup import fetch
 from antctl.output.text import to_yaml
-from antctl.session import Session, status_message
 from antctl.supportbundle.source import SILENCE, new_file
 
 

@@ -11,13 +11,13 @@ from io import BufferedRandom
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from antctl.api.session import Session, status_message
 from antctl.errors import CommandError
 from antctl.output import decode
-from antctl.session import Session, status_message
 from runtime.files import replacing
 
 if TYPE_CHECKING:
-    from antctl.transport import Answer
+    from antctl.api.transport import Answer
     from client.endpoint import Endpoint
 
 PATH = "/apis/system.antrea.io/v1beta1/supportbundles"

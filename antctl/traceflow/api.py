@@ -7,12 +7,12 @@ import time
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
+from antctl.api.session import Session, refusal, resolve_kubeconfig
 from antctl.errors import CommandError, Forbidden
-from antctl.session import Session, refusal, resolve_kubeconfig
 from antctl.traceflow.request import PROBLEM
 
 if TYPE_CHECKING:
-    from antctl.transport import Answer
+    from antctl.api.transport import Answer
 
 PATH = "/apis/crd.antrea.io/v1beta1/traceflows"
 LOCAL_VERSION = "reachability.antrea.io/v1alpha1"
@@ -40,7 +40,7 @@ class TraceflowAPI:
         self, problem: str, path: str, method: str = "GET", body: object = None, missing: bool = False
     ) -> Answer:
         """Send a request to the Kubernetes API. With ``missing``, a 404 is not an error."""
-        from antctl.transport import TransportError
+        from antctl.api.transport import TransportError
 
         try:
             answer = self._session.request(

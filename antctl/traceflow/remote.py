@@ -12,10 +12,10 @@ import time
 from contextlib import ExitStack
 from typing import Any
 
-from antctl import peerclusters
+from antctl.api.session import Session
+from antctl.connections import peerclusters
 from antctl.errors import CommandError
 from antctl.output import decode
-from antctl.session import Session
 from antctl.traceflow.api import GRACE, OVER, TraceflowAPI
 from antctl.traceflow.steps import steps_of
 from apis.antrea.traceflows import TO_OTHER_CLUSTER

@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from antctl.connection import SERVICE
+from antctl.connections.arguments import SERVICE
 from antctl.errors import CommandError
 
 LIVE, DROPPED = "live-traffic", "dropped-only"  # flags

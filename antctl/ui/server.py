@@ -16,8 +16,8 @@ import uvicorn
 from fastapi import FastAPI
 from nicegui import ui
 
+from antctl.api.session import Session, with_scheme
 from antctl.errors import CommandError
-from antctl.session import Session, with_scheme
 from antctl.ui import tab
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.guard import Guard

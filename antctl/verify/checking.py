@@ -7,10 +7,10 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
+from antctl.repository.state import State
 from antctl.verify.expectations import CIDR_KEYS, Expectation, Side, Suite
 from antctl.verify.results import FAILED, PASSED, UNKNOWN, Result, describe
 from antctl.verify.selecting import UNNAMED, Catalog, Selection, address_of
-from antctl.whatif.state import State
 from computation.reachability import dimensions, evaluating
 from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, Member

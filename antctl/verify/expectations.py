@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from ipaddress import ip_interface
 from typing import Any, Final, NamedTuple
 
+from antctl.connections import destination
 from antctl.errors import CommandError
-from antctl.explain import destination
 from apis import labels
 from apis.naming import SERVICE_ACCOUNT_LABEL
 from computation.reachability.members import ENTITY, NODE, POD, REMOTE_POD

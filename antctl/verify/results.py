@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from antctl.repository.kinds import PODS
+from antctl.repository.state import State
 from antctl.verify.expectations import Expectation
 from antctl.verify.selecting import UNNAMED, Catalog, address_of
-from antctl.whatif.kinds import PODS
-from antctl.whatif.state import State
 from computation.reachability import describing, dimensions, words
 from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.explaining import Direction

@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
+from antctl.connections import resolving
 from antctl.errors import CommandError
-from antctl.explain import resolving
+from antctl.repository.kinds import PODS, WORDS
+from antctl.repository.state import State
 from antctl.verify.expectations import ASSUMED, EVERYTHING, Side, Suite, Term, errors_at
-from antctl.whatif.kinds import PODS, WORDS
-from antctl.whatif.state import State
 from apis.addresses import to_bytes
 from apis.wildcards import Wildcard
 from computation.pods import pod_labels

@@ -1,6 +1,6 @@
 """``antctl what-if``: which connections a change would open or close, before it is made.
 
-cluster, or --from ──▶ state ──────────────┐
-                         ▼                 ├▶ computation.whatif, here or in the controller ─▶ printing
-repository ─▶ manifests ─▶ apply ─▶ state ─┘
+`antctl.repository` ─▶ state ──────────┐
+                         ▼             ├▶ computation.whatif, here or in the controller ─▶ printing
+             change ─▶ apply ─▶ state ─┘
 """

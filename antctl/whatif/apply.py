@@ -8,10 +8,10 @@ from difflib import get_close_matches
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
-from antctl.whatif import cluster, manifests, merge, workloads
-from antctl.whatif.kinds import NAMESPACES, PODS, TIERS, Kind
-from antctl.whatif.manifests import Entry
-from antctl.whatif.state import Document, State
+from antctl.repository import cluster, manifests, merge, workloads
+from antctl.repository.kinds import NAMESPACES, PODS, TIERS, Kind
+from antctl.repository.manifests import Entry
+from antctl.repository.state import Document, State
 from computation.pods import ENDED
 
 

@@ -9,10 +9,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from antctl.errors import CommandError
-from antctl.whatif import manifests
+from antctl.repository import manifests
+from antctl.repository.kinds import PODS, TIERS
+from antctl.repository.state import Document, Key, State, kind_of, read
 from antctl.whatif.apply import apply
-from antctl.whatif.kinds import PODS, TIERS
-from antctl.whatif.state import Document, Key, State, kind_of, read
 from apis.kubernetes.enforcement import PolicyMeta
 from apis.labels import problem_with_key, problem_with_value
 

@@ -7,12 +7,12 @@ from typing import Final
 
 import msgspec
 
+from antctl.api.session import Session, refusal
 from antctl.errors import CommandError
 from antctl.output import decode
-from antctl.session import Session, refusal
-from antctl.whatif import cluster
-from antctl.whatif.kinds import KINDS, NAMESPACES, PODS
-from antctl.whatif.state import NAME_LABEL, Document, Key, State
+from antctl.repository import cluster
+from antctl.repository.kinds import KINDS, NAMESPACES, PODS
+from antctl.repository.state import NAME_LABEL, Document, Key, State
 from apis.kubernetes.core import Namespace
 from client.resources import LOCAL_CHANGE_REVIEWS
 from computation.whatif.report import Report

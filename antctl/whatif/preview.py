@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.session import Session
-from antctl.whatif import cluster, local, manifests, repository, state, usage
+from antctl.repository import cluster, manifests, reader, state
+from antctl.repository.manifests import Entry
+from antctl.repository.state import State, default_namespace
+from antctl.whatif import local, usage
 from antctl.whatif.apply import check_namespaces, prune
 from antctl.whatif.change import changed
-from antctl.whatif.manifests import Entry
-from antctl.whatif.state import State, default_namespace
 from computation.reachability.dimensions import TRANSPORT
 from computation.reachability.sets import TooComplex
 from computation.reachability.snapshot import key_of
@@ -46,7 +47,7 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
     entries = [
         each
         for path in request.files
-        for each in manifests.entries(repository.read(path, notes), namespace, notes)
+        for each in manifests.entries(reader.read(path, notes), namespace, notes)
     ]
     for entry in entries:
         if request.namespace and entry.identity[1] not in ("", namespace):

@@ -16,10 +16,10 @@ from typing import Final
 
 import msgspec
 
+from antctl.api.session import Session, status_message
 from antctl.errors import CommandError
-from antctl.session import Session, status_message
-from antctl.whatif.kinds import PODS, WORDS
-from antctl.whatif.state import State
+from antctl.repository.kinds import PODS, WORDS
+from antctl.repository.state import State
 from apis.addresses import to_bytes
 from apis.flow import words
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowList, FlowQuery, FlowSum, unserved

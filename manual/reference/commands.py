@@ -9,10 +9,9 @@ from collections.abc import Iterable, Iterator
 
 import click
 
-from antctl import completion
-from antctl.cli import Group, global_options
-from antctl.commands import COMMANDS, GROUPS, Spec
-from antctl.mode import Mode
+from antctl.api.mode import Mode
+from antctl.cli import Group, completion, global_options
+from antctl.cli.registry import COMMANDS, GROUPS, Spec
 from lab.cli import main as lab
 from manual.reference.markdown import anchor, page, table, text
 

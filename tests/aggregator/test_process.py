@@ -19,8 +19,8 @@ import yaml
 
 from aggregator.certificates import CA_CONFIG_MAP, CA_SECRET, CLIENT_SECRET, NAME
 from antctl import main as antctl
-from antctl.mode import current
-from antctl.session import Session
+from antctl.api.mode import current
+from antctl.api.session import Session
 from apis.flow.query import FlowQuery
 from apis.flow.record import Flow
 from client.flows import list_flows

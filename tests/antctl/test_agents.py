@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from antctl.agent import AGAIN_SECONDS, ShortLivedToken, direct, tokens
-from antctl.controller import CONTROLLER_INFO
+from antctl.api.agent import AGAIN_SECONDS, ShortLivedToken, direct, tokens
+from antctl.api.controller import CONTROLLER_INFO
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.api.transport import finish
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
-from antctl.transport import finish
 from apiserver.issuing import self_signed
 from lab.api.cluster import VERSION
 from tests.antctl.server import FixedServer, write_kubeconfig

@@ -7,9 +7,10 @@ import yaml
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from antctl.cli import arrange, duration, go_duration
+from antctl.api.durations import duration, go_duration
+from antctl.api.mode import Mode, current
+from antctl.cli import arrange
 from antctl.errors import CommandError
-from antctl.mode import Mode, current
 from antctl.output.table import render, summarize
 from antctl.output.text import to_json, to_yaml
 

@@ -15,12 +15,13 @@ from typing import Any
 import pytest
 
 from antctl import main
-from antctl.checks import check_namespace, cluster, gossip
-from antctl.checks.check_namespace import Ended
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.checks import cluster, gossip
 from antctl.checks.results import Results, Unclear
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
+from antctl.kube import check_namespace
+from antctl.kube.check_namespace import Ended
 from lab.api.cluster import VERSION
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
 from tests.support.patience import stretched

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from antctl import main
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.connections.destination import Destination, parse
+from antctl.connections.ends import Finder
 from antctl.errors import CommandError
-from antctl.explain.destination import Destination, parse
-from antctl.explain.ends import Finder
 from antctl.explain.flows import Flows, counting
-from antctl.mode import Mode
-from antctl.session import Session
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
 
 WEB_PORTS = [{"name": "http", "containerPort": 8080}]

@@ -8,12 +8,14 @@ from typing import Any
 import pytest
 import yaml
 
-from antctl.install import manifests, plan, status
-from antctl.install.health import Component, Problem
-from antctl.install.kube import AGENT, CONTROLLER, containers
-from antctl.install.merge import merge
+from antctl.health.components import Component, Problem
+from antctl.install import plan
 from antctl.install.settings import Settings
+from antctl.kube import manifests
+from antctl.kube.client import AGENT, CONTROLLER, containers
+from antctl.kube.merge import merge
 from antctl.main import run
+from antctl.status import reporting
 from tests.docs.pages import code
 
 
@@ -163,7 +165,7 @@ def test_an_edit_stays_unless_the_manifest_changes_that_field(
 
 def test_the_status_of_many_failed_agents_fits_on_one_screen() -> None:
     problems = [Problem(f"agent {number}", "stopped\n\x1b[2J", "restart it") for number in range(5000)]
-    text = status.to_text({"Agents": Component("0/5000 ready", problems)})
+    text = reporting.to_text({"Agents": Component("0/5000 ready", problems)})
     assert len(text.splitlines()) < 10
     assert "4997 more" in text
     assert "\x1b" not in text

@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 
 from antctl.errors import CommandError
-from antctl.install import connectivity, manifests, plan, platforms, preflight
+from antctl.install import connectivity, plan, platforms, preflight
 from antctl.install.hosts import HOSTS, Hosts, host_paths
-from antctl.install.kube import AGENT, CONFIG, CONTROLLER, WORKLOADS, Object
-from antctl.install.pods import diagnose
 from antctl.install.settings import Settings
+from antctl.kube import manifests
+from antctl.kube.client import AGENT, CONFIG, CONTROLLER, WORKLOADS, Object
+from antctl.kube.pods import diagnose
 
 STANDARD = {"binDirs": ["/opt/cni/bin"], "confDir": "/etc/cni/net.d"}
 DEBIAN = STANDARD | {"binDirs": ["/usr/lib/cni"]}

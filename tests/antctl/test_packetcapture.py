@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.commands.packetcapture import _check_output
-from antctl.connection import SERVICE
+from antctl.connections.arguments import SERVICE
 from antctl.errors import CommandError
-from antctl.mode import Mode
 from antctl.packetcapture import flow, request
 from antctl.packetcapture.diagnosis import diagnose
-from antctl.session import Session
 
 
 def specs(flags: dict[str, str]) -> list[dict[str, Any]]:
@@ -104,6 +104,6 @@ def test_a_timeout_says_where_packets_stop(
         }
         return {"status": {"verdict": "Denied" if denied else "Allowed", **sides}}
 
-    monkeypatch.setattr("antctl.explain.question.ask", ask)
+    monkeypatch.setattr("antctl.connections.question.ask", ask)
     [spec] = specs({"destination": "b", "flow": fields})
     assert diagnose(Session(Mode("controller", in_pod=False)), spec, captured).partition(":")[0] == expected

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from antctl.install import pathmtu
-from antctl.install.health import Component
+from antctl.health import pathmtu
+from antctl.health.components import Component
 from apis.antrea.pathmtu import ANNOTATION, NodePath, Report
 
 

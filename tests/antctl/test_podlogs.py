@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.mode import Mode
-from antctl.session import Session
 from antctl.supportbundle import podlogs
 from tests.antctl.server import Answer, FixedServer, status, write_kubeconfig
 

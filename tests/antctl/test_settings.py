@@ -159,8 +159,8 @@ assert aggregator.config.parse("flowStore: {path: /absent}", "file").flow_store.
 """
 OTHER_COMMANDS = """
 import importlib, sys
-from antctl.commands import COMMANDS
-import antctl.install.status, antctl.multicluster.deploy, antctl.multicluster.membership
+from antctl.cli.registry import COMMANDS
+import antctl.status.reporting, antctl.multicluster.deploy, antctl.multicluster.membership
 
 for module in {spec.module for spec in COMMANDS} - {"setaggregator"}:
     importlib.import_module(f"antctl.commands.{module}")

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from antctl import controller
-from antctl.mode import Mode
-from antctl.session import Session
+from antctl.api import controller
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
 
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/antrea/endpointslices"

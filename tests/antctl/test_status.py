@@ -7,11 +7,11 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
-from antctl.commands.featuregates import AGGREGATED
-from antctl.install import health
-from antctl.install.kube import AGENT, Kube
-from antctl.mode import current
-from antctl.session import Session
+from antctl.api.controller import GATES_PATH
+from antctl.api.mode import current
+from antctl.api.session import Session
+from antctl.health import components
+from antctl.kube.client import AGENT, Kube
 from client.resources import AGENT_INFOS, BGP_POLICIES, NODES, PODS, TRAFFIC_CONTROLS
 from tests.antctl.server import FixedServer, write_kubeconfig
 
@@ -20,14 +20,14 @@ def test_a_disabled_gate_is_a_problem_only_if_it_has_objects(tmp_path: Path) -> 
     gates = {"BGPPolicy": "Enabled", "PacketCapture": "Disabled", "TrafficControl": "Disabled"}
     objects = {"items": [{"metadata": {"name": "a"}}]}
     documents = {
-        AGGREGATED: [{"component": "agent", "name": name, "status": value} for name, value in gates.items()],
+        GATES_PATH: [{"component": "agent", "name": name, "status": value} for name, value in gates.items()],
         BGP_POLICIES.path(): objects,
     }
     with closing(FixedServer(lambda path, _: (200, json.dumps(documents.get(path, {})).encode()))) as server:
         kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
-        assert health.feature_gates(kube) is None
+        assert components.feature_gates(kube) is None
         documents[TRAFFIC_CONTROLS.path()] = objects
-        component = health.feature_gates(kube)
+        component = components.feature_gates(kube)
     assert component is not None
     assert [problem.subject for problem in component.problems] == ["TrafficControl"]
 
@@ -51,7 +51,7 @@ def test_a_deleted_node_and_the_report_of_an_unready_agent_are_named(tmp_path: P
     }
     with closing(FixedServer(lambda path, _: (200, json.dumps(documents.get(path, {})).encode()))) as server:
         kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
-        assert {each.subject: each.reason for each in health.agents(kube).problems} == {
+        assert {each.subject: each.reason for each in components.agents(kube).problems} == {
             "antrea-agent on n1": "the container antrea-agent is not ready; its last report: No address.",
             "antrea-agent on n2": "the Node was deleted",
         }

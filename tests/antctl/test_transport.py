@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from antctl import main
+from antctl.api.session import _with_plugins
+from antctl.api.transport import finish
 from antctl.errors import CommandError
-from antctl.session import _with_plugins
-from antctl.transport import finish
 from runtime.version import FULL
 from tests.antctl.server import FixedServer, write_kubeconfig
 

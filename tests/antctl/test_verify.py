@@ -12,9 +12,9 @@ from xml.etree import ElementTree
 import pytest
 
 from antctl import main
+from antctl.repository.kinds import BY_NAME
+from antctl.repository.state import NAME_LABEL, State
 from antctl.verify import checking, expectations
-from antctl.whatif.kinds import BY_NAME
-from antctl.whatif.state import NAME_LABEL, State
 from tests.computation.oracle import Oracle
 from tests.computation.reachability.states import ADDRESSES, enforced, states
 from tests.e2e.nativeverdicts import NativeOracle

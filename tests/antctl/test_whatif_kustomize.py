@@ -9,8 +9,8 @@ import pytest
 
 from antctl import main
 from antctl.errors import CommandError
-from antctl.whatif.kinds import WORDS
-from antctl.whatif.state import of_files
+from antctl.repository.kinds import WORDS
+from antctl.repository.state import of_files
 from tests.antctl.test_whatif_state import POLICY
 from tests.kubernetes import binaries
 from tests.support.whatif import policy

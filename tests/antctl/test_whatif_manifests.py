@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from antctl import main, mode
-from antctl.session import Session
-from antctl.whatif import manifests
+from antctl import main
+from antctl.api import mode
+from antctl.api.session import Session
+from antctl.repository import manifests
+from antctl.repository.state import of_files
 from antctl.whatif.preview import default_namespace
-from antctl.whatif.state import of_files
 from runtime import manifestfiles
 from tests.support.whatif import antrea_policy, connections, deployment, manifest, policy
 

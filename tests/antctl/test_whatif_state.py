@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.connections.resolving import Member, Resolver
 from antctl.errors import CommandError
-from antctl.explain.resolving import Member, Resolver
-from antctl.mode import Mode
-from antctl.session import Session
+from antctl.repository.kinds import PODS, WORDS
+from antctl.repository.state import State, load, of_files
 from antctl.whatif.change import changed
-from antctl.whatif.kinds import PODS, WORDS
-from antctl.whatif.state import State, load, of_files
 from computation.querying import Source
 from runtime.manifestfiles import parse
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig

@@ -11,8 +11,9 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from antctl.transport import TransportError
-from antctl.whatif import preview, state, usage
+from antctl.api.transport import TransportError
+from antctl.repository import state
+from antctl.whatif import preview, usage
 from apis.flow.query import FlowSum
 from computation.whatif.report import Report
 from tests.support.whatif import antrea_policy, manifest, pod, policy

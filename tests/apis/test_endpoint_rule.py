@@ -19,7 +19,7 @@ from agent.features.bgp.routes import service_routes
 from agent.features.proxy.endpoints import NodeTopology, chosen
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.model import Frontend, FrontendType
-from antctl.explain.ends import service_targets
+from antctl.connections.ends import service_targets
 from antctl.ui.overview.findings import is_ready
 from apis.kubernetes.services import EndpointSlice, Service, ServicePort
 from client import controller

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from antctl.session import _with_plugins
-from antctl.transport import exchange
+from antctl.api.session import _with_plugins
+from antctl.api.transport import exchange
 from apiserver.issuing import issue
 from client import kubeconfig
 from client.errors import ApiError, ConnectionFailed

@@ -10,8 +10,8 @@ import pytest
 
 from agent import config as agent_config
 from antctl.install import existing, plan
-from antctl.install.kube import AGENT, CONFIG, CONTROLLER, containers, path_of
 from antctl.install.settings import FILES, Settings
+from antctl.kube.client import AGENT, CONFIG, CONTROLLER, containers, path_of
 from antctl.multicluster import manifests
 from apis.antrea.ippools import Allocations, IPPool
 from apis.multicluster import details

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from antctl.whatif.state import understood
+from antctl.repository.state import understood
 from computation.lint.checks import lint
 from computation.lint.findings import Check
 from computation.reachability.snapshot import NAME_LABEL, Snapshot, key_of

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from antctl.whatif.state import understood
+from antctl.repository.state import understood
 from apis.kubernetes.core import Namespace, Pod
 from computation.reachability.dimensions import traffic
 from computation.reachability.sets import NONE, ConnectionSet, union

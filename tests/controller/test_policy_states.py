@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from antctl import mode
-from antctl.install import health
-from antctl.install.kube import Kube
-from antctl.session import Session
+from antctl.api import mode
+from antctl.api.session import Session
+from antctl.health import components
+from antctl.kube.client import Kube
 from client.errors import ApiError
 from client.resources import NETWORK_POLICIES
 from tests.controller.control_plane import running, watching
@@ -36,7 +36,7 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
 
         async def antctl_status():
             kube = Kube(Session(mode.current(), str(tmp_path / "api/kubeconfig")))
-            found = await asyncio.to_thread(health.policies, kube)
+            found = await asyncio.to_thread(components.policies, kube)
             return [found.summary, *(f"{each.subject}: {each.reason}" for each in found.problems)]
 
         await eventually(

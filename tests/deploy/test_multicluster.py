@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from antctl.install.manifests import to_yaml
+from antctl.kube.manifests import to_yaml
 from antctl.multicluster import manifests
 from tests.deploy import helm
 from tests.deploy.test_helm import essence, kustomized

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import click
 import pytest
 
+from antctl.api.mode import PORTS, Mode
 from antctl.cli import Group, arrange
-from antctl.mode import PORTS, Mode
 from lab.cli import main as lab
 from tests.docs.pages import DOCS
 
@@ -62,7 +62,7 @@ def test_the_lab_has_exactly_the_documented_flags() -> None:
 def test_every_command_has_examples_that_parse(mode: Mode) -> None:
     for path, command in leaves("antctl", Group("antctl", mode, "")):
         examples = re.findall(r"(?m)^antctl ([^|\n]*)", SECTIONS[path].partition("Examples:")[2])
-        assert examples, f"add an example of {path} to antctl/commands/examples.py"
+        assert examples, f"add an example of {path} to antctl/cli/examples.py"
         for example in examples:
             command.make_context(path, arrange(shlex.split(example), mode)[path.count(" ") :])
 

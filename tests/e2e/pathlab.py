@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 
-from antctl.explain.question import PATH
+from antctl.connections.question import PATH
 from client import resources
 from client.errors import ApiError
 from client.rest import RestClient

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from antctl.commands.networkpolicy import source as policy_text
+from antctl.output.names import policy_text
 from client.rest import RestClient
 from lab.handle import Lab
 from lab.inventory import probe_between

@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 
 from agent.core.services.objects import PROXY_LABEL
-from antctl.explain.question import PATH as REVIEWS
+from antctl.connections.question import PATH as REVIEWS
 from apis.antrea.traceflows import TAGS
 from client.resources import EGRESSES, SERVICES, TRACEFLOWS
 from lab import apply, pods

@@ -13,10 +13,10 @@ from pathlib import Path
 import yaml
 
 from antctl import main
-from antctl.install.kube import Kube, Object, path_of
-from antctl.mode import Mode
+from antctl.api.mode import Mode
+from antctl.api.session import Session
+from antctl.kube.client import Kube, Object, path_of
 from antctl.multicluster import settings
-from antctl.session import Session
 from apis.multicluster.names import CONTROLLER, LEADER_NAMESPACE
 from client.endpoint import Endpoint
 from lab.ports import reserve

@@ -12,8 +12,8 @@ from typing import Any
 
 import yaml
 
-from antctl.install.kube import Object, name_of
-from antctl.install.merge import merge
+from antctl.kube.client import Object, name_of
+from antctl.kube.merge import merge
 from apis.multicluster import names
 from client import resources
 from tests.docs.pages import ROOT

@@ -8,10 +8,10 @@ from collections.abc import AsyncIterator, Callable, Iterator
 import pytest
 import pytest_asyncio
 
-from antctl.install.kube import Kube
+from antctl.api.mode import current
+from antctl.api.session import Session
+from antctl.kube.client import Kube
 from antctl.main import run
-from antctl.mode import current
-from antctl.session import Session
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.reused import ReusedCluster
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from antctl.install.kube import Kube
+from antctl.kube.client import Kube
 
 FLANNEL = {"flannel.alpha.coreos.com/backend-type": "vxlan"}
 

@@ -14,7 +14,7 @@ import pytest_asyncio
 import yaml
 
 from antctl import main
-from antctl.explain.question import LOCAL_PATH
+from antctl.connections.question import LOCAL_PATH
 from apis.antrea import packetpath, sourcenat
 from client import kubeconfig
 from client.errors import ApiError

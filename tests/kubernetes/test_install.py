@@ -13,10 +13,11 @@ from typing import Any
 import pytest
 import yaml
 
-from antctl.checks import check_namespace
 from antctl.install import handover, plan, platforms, preflight, versions
 from antctl.install.hosts import Hosts
-from antctl.install.kube import (
+from antctl.install.settings import Settings
+from antctl.kube import check_namespace
+from antctl.kube.client import (
     AGENT,
     AGGREGATOR,
     AGGREGATOR_CONFIG,
@@ -29,8 +30,7 @@ from antctl.install.kube import (
     containers,
     path_of,
 )
-from antctl.install.pods import RUN_LABEL
-from antctl.install.settings import Settings
+from antctl.kube.pods import RUN_LABEL
 from antctl.main import run
 from runtime.version import VERSION
 from tests.deploy import helm
@@ -176,7 +176,7 @@ def test_temporary_objects_of_a_killed_run_are_deleted(antctl: Antctl, kube: Kub
 def test_new_installation_names_older_pods_and_explains_a_long_wait(
     antctl: Antctl, kube: Kube, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("antctl.install.status.EXPLAIN_AFTER", 0)
+    monkeypatch.setattr("antctl.status.reporting.EXPLAIN_AFTER", 0)
     wait_until(lambda: kube.get(f"{CORE}/serviceaccounts/default"))
     for name, phase in (("dns", "Running"), ("host", "Running"), ("new", "Pending")):
         spec = {"containers": [{"name": "main", "image": "one:1"}], "hostNetwork": name == "host"}

@@ -7,15 +7,15 @@ from collections.abc import Callable
 
 import pytest
 
-from antctl.controller import CONTROLLER_INFO
+from antctl.api.controller import CONTROLLER_INFO
 from antctl.errors import CommandError
-from antctl.install import status
-from antctl.install.kube import AGENT, CONFIG, CONTROLLER, CORE, Kube
-from antctl.install.migration import RECORD, Phase, Record
+from antctl.kube.client import AGENT, CONFIG, CONTROLLER, CORE, Kube
 from antctl.main import run
 from antctl.migrate import detection, lock
 from antctl.migrate.egress import EgressPools
 from antctl.migrate.nodes import Nodes
+from antctl.status import reporting
+from antctl.status.migration import RECORD, Phase, Record
 from apis.antrea.migration import LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from tests.cluster.migration import plugins, upstream_objects
@@ -189,11 +189,11 @@ def test_status_names_a_pool_while_it_selects_no_node(cluster: Cluster, kube: Ku
     Record(method="upstream", plugin="upstream Antrea", installed=True, saved=saved).create(kube)
 
     def release(*_):
-        raise CommandError(status.collect(kube)["Migration"].problems[0].subject)
+        raise CommandError(reporting.collect(kube)["Migration"].problems[0].subject)
 
     with pytest.raises(CommandError, match=r"^ExternalIPPool all$"):
         EgressPools(kube, Nodes(kube), release, print).vacate(["a"], forward=True)
-    assert status.collect(kube)["Migration"].problems == []
+    assert reporting.collect(kube)["Migration"].problems == []
 
 
 def test_other_commands_notice_a_migration_without_its_record(

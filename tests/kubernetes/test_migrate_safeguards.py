@@ -9,15 +9,15 @@ from dataclasses import replace
 
 import pytest
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.install.kube import AGENT, CORE, Kube
-from antctl.install.migration import Record
+from antctl.kube.client import AGENT, CORE, Kube
 from antctl.main import run
 from antctl.migrate import dependencies, detection, webhooks
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
 from antctl.migrate.webhooks import Write
-from antctl.session import Session
+from antctl.status.migration import Record
 from apis.antrea.migration import LABEL
 from client.endpoint import tls_context
 from client.resources import ENDPOINT_SLICES, MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS

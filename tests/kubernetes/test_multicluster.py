@@ -14,8 +14,8 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from antctl.install.kube import Object, containers
-from antctl.install.merge import merge
+from antctl.kube.client import Object, containers
+from antctl.kube.merge import merge
 from antctl.multicluster import preflight, settings
 from antctl.multicluster.deploy import deployment_path
 from antctl.multicluster.manifests import CONFIG_FILE, CONFIG_MAP

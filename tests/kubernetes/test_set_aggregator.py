@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from antctl.commands.setaggregator import FILE
-from antctl.install.kube import AGGREGATOR_CONFIG, containers
+from antctl.kube.client import AGGREGATOR_CONFIG, containers
 from antctl.main import run
 from client.flowsenders import connect
 from lab import apply

@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 
 from antctl import main
-from antctl.whatif import manifests, merge, workloads
+from antctl.repository import manifests, merge, workloads
 from apiserver.errors import StatusError
 from client import kubeconfig
 from client.errors import ApiError

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from antctl.install.kube import poll
+from antctl.kube.client import poll
 from runtime.interrupts import ending_in_order, pause
 
 

@@ -17,8 +17,8 @@ from agent.config.nodeportlocal import NodePortLocal
 from agent.net.traffic import TrafficMode
 from aggregator import config as aggregator
 from antctl.install import plan
-from antctl.install.kube import CONFIG
 from antctl.install.settings import FILES, Settings
+from antctl.kube.client import CONFIG
 from controller import config as controller
 from multicluster import config as multicluster
 from runtime import configkeys, yamlediting, yamltext, yamlwriting

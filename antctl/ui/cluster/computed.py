@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
+from antctl.repository import state
+from antctl.repository.kinds import KINDS, NAMESPACES, PODS, TIERS, Kind
 from antctl.ui.cluster.watches import Key, Watched
-from antctl.whatif import state
-from antctl.whatif.kinds import KINDS, NAMESPACES, PODS, TIERS, Kind
 from apis.antrea.tiers import BUILT_IN, Tier, TierSpec
 from apis.controlplane.records import AppliedToGroupRecord, PolicyRecord
 from apis.controlplane.v1beta2_pb2 import AppliedToGroup, GroupMember, NetworkPolicy

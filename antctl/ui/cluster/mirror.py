@@ -8,14 +8,14 @@ from typing import Any
 
 import msgspec
 
-from antctl.session import Session
+from antctl.api.controller import GATES_PATH
+from antctl.api.session import Session
+from antctl.repository.kinds import KINDS, WORDS
+from antctl.ui.cluster.catalog import Catalog
 from antctl.ui.cluster.computed import Computed
 from antctl.ui.cluster.realization import Realization
 from antctl.ui.cluster.states import States
 from antctl.ui.cluster.watches import Changes, Watched
-from antctl.ui.policies.catalog import Catalog
-from antctl.whatif.kinds import KINDS, WORDS
-from antctl.whatif.state import GATES_PATH
 from apis.antrea.egresses import Egress, ExternalIPPool
 from apis.kubernetes.loadbalancers import LoadBalancer
 from client import resources

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from antctl.ui.cluster.catalog import Policy
 from antctl.ui.cluster.computed import Computed
 from antctl.ui.cluster.states import States
-from antctl.ui.policies.catalog import Policy
 
 
 class Standing(NamedTuple):

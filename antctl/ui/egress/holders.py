@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from antctl.ui.cluster import words
 from antctl.ui.cluster.mirror import Cluster
-from antctl.ui.policies import words
 from apis.antrea.egresses import Egress, EgressStatus
 
 

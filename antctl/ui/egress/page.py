@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 from nicegui import ui
 
+from antctl.ui.cluster import words
 from antctl.ui.egress.holders import Holder, holders
-from antctl.ui.policies import words
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import address, ago, badge, card, link, nothing, status, table

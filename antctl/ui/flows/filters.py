@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from antctl.errors import CommandError
 from antctl.flows.arguments import with_port
 from antctl.flows.staged import StagedMarker, warning
-from antctl.ui.policies.catalog import NAMES
+from antctl.repository.kinds import WORDS
+from antctl.ui.cluster.catalog import NAMES
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import address, empty, link, notice
-from antctl.whatif.kinds import WORDS
 from apis.flow.query import FlowQuery, unserved
 from apis.flow.record import Flow
 from client.errors import ApiError, ConnectionFailed

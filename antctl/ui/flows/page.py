@@ -10,9 +10,9 @@ from nicegui import ui
 
 from antctl.flows import sentences
 from antctl.flows.staged import warning
+from antctl.ui.cluster.words import port_word
 from antctl.ui.flows.filters import FIELDS, FilteredPage
 from antctl.ui.flows.source import flows
-from antctl.ui.reachability.grid import port_word
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.parts import address, badge, card, link, loading, table
 from apis.flow import words

@@ -10,9 +10,9 @@ import msgspec
 
 from antctl.checks import encryption
 from antctl.checks.results import Unclear
-from antctl.conditions import ENCRYPTED as ENCRYPTED
-from antctl.conditions import ailment as ailment
-from antctl.conditions import heartbeat as heartbeat
+from antctl.health.conditions import ENCRYPTED as ENCRYPTED
+from antctl.health.conditions import ailment as ailment
+from antctl.health.conditions import heartbeat as heartbeat
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
 from antctl.ui.widgets.parts import address

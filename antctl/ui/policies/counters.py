@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from antctl.ui.cluster.catalog import Policy
 from antctl.ui.cluster.states import States
-from antctl.ui.policies.catalog import Policy
 
 STOPPING = ("Drop", "Reject", "Deny")
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from antctl.ui.cluster.catalog import KUBERNETES, Policy
 from antctl.ui.cluster.computed import Reach
 from antctl.ui.cluster.realization import Standing
-from antctl.ui.policies.catalog import KUBERNETES, Policy
+from antctl.ui.cluster.words import Rule
 from antctl.ui.policies.counters import Counters
-from antctl.ui.policies.words import Rule
 from antctl.ui.widgets.display import Content, tag
 from antctl.ui.widgets.parts import action, address, button, link, notice, some, status, table
 

@@ -7,14 +7,14 @@ from itertools import groupby
 
 from nicegui import ui
 
+from antctl.repository.kinds import WORDS
+from antctl.ui.cluster.catalog import KUBERNETES, NAMES, Policy
 from antctl.ui.cluster.computed import Reach
 from antctl.ui.policies import counters
-from antctl.ui.policies.catalog import KUBERNETES, NAMES, Policy
 from antctl.ui.policies.details import details
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import card, counted, empty, link, loading, nothing, notice, panel, status, table
-from antctl.whatif.kinds import WORDS
 
 
 class PoliciesPage(Page):

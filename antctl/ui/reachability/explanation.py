@@ -6,12 +6,13 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any
 
+from antctl.connections import question
 from antctl.errors import CommandError
-from antctl.explain import local, question
+from antctl.explain import local
 from antctl.explain.printing import ANSWERS, STATES, differing_paths, mismatches, notes, written_rules
+from antctl.ui.cluster.catalog import referred
 from antctl.ui.cluster.computed import Model
 from antctl.ui.cluster.mirror import Cluster
-from antctl.ui.policies.catalog import referred
 from antctl.ui.reachability.grid import traffic_of
 from antctl.ui.whatif.drafts import allowing
 from antctl.ui.widgets.display import Content, tag

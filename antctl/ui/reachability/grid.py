@@ -6,11 +6,12 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from antctl.connections import destination
 from antctl.errors import CommandError
-from antctl.explain import destination
+from antctl.repository.kinds import PODS
 from antctl.ui.cluster.computed import Model
 from antctl.ui.cluster.watches import Key
-from antctl.whatif.kinds import PODS
+from antctl.ui.cluster.words import port_word
 from apis.kubernetes.core import Pod
 from computation.reachability.ends import Traffic
 from computation.reachability.matrix import Cell, matrix
@@ -89,12 +90,6 @@ def traffic_of(text: str) -> Traffic | None:
     except CommandError:
         pass
     raise CommandError(f"{text!r} is no port: write a number up to 65535, such as 80 or 53/udp, or icmp.")
-
-
-def port_word(traffic: Traffic) -> str:
-    """Format a port and protocol as ``80``, ``53/udp`` or ``icmp``."""
-    protocol = "" if traffic.protocol in ("TCP", None) else str(traffic.protocol).lower()
-    return "/".join(filter(None, (str(traffic.port or ""), protocol)))
 
 
 def port_words(ports: Iterable[Traffic]) -> list[str]:

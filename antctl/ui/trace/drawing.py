@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from antctl.traceflow.drawing import ARRIVED, MARKS, STOPPED, Document, packet_text, step_text
 from antctl.traceflow.ends import end_text
 from antctl.traceflow.steps import steps_of
-from antctl.ui.policies.catalog import SHORT
+from antctl.ui.cluster.catalog import SHORT
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.parts import address, card, link, notice
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from antctl.flows.workloads import Workloads
-from antctl.whatif.state import NAME_LABEL
+from antctl.repository.state import NAME_LABEL
 from apis.kubernetes.core import Pod
 from apis.kubernetes.enforcement import ANNOTATION
 from computation.reachability.ends import Traffic

@@ -9,8 +9,8 @@ from functools import partial
 from nicegui import ui
 
 from antctl.errors import CommandError
-from antctl.ui.policies.catalog import Policy
-from antctl.ui.reachability.grid import port_word
+from antctl.ui.cluster.catalog import Policy
+from antctl.ui.cluster.words import port_word
 from antctl.ui.whatif import drafts, plan
 from antctl.ui.whatif.plan import Plan
 from antctl.ui.widgets.display import Content, Display, tag

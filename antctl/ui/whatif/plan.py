@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.session import Session
+from antctl.repository.kinds import BY_NAME, TIERS, Kind
+from antctl.repository.state import Document, Key, State
 from antctl.whatif import local, preview, usage
 from antctl.whatif.change import changed
-from antctl.whatif.kinds import BY_NAME, TIERS, Kind
-from antctl.whatif.state import Document, Key, State
 from apis.kubernetes.enforcement import ANNOTATION
 from client.rest import RestClient
 from computation.reachability import comparing

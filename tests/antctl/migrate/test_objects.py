@@ -6,7 +6,7 @@ import copy
 
 import pytest
 
-from antctl.install import manifests
+from antctl.kube import manifests
 from antctl.migrate import daemonsets, drain, objects
 from apis.antrea.migration import LABEL, WITH_AGENT
 

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from antctl import mode
-from antctl.install import manifests
-from antctl.install.kube import CONFIG, Kube
+from antctl.api import mode
+from antctl.api.session import Session
 from antctl.install.settings import Settings
+from antctl.kube import manifests
+from antctl.kube.client import CONFIG, Kube
 from antctl.migrate.plan import Plan
 from antctl.migrate.upstream_features import describe_rollback
-from antctl.session import Session
 from client.resources import EGRESSES
 from tests.controller.control_plane import ControlPlane
 

@@ -11,13 +11,13 @@ import pytest
 import yaml
 
 from antctl.errors import CommandError
+from antctl.repository.kinds import WORDS
+from antctl.repository.state import State, understood
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.overview.findings import findings
 from antctl.ui.reachability.grid import grid, parties
 from antctl.ui.whatif import plan
 from antctl.ui.widgets.display import tag
-from antctl.whatif.kinds import WORDS
-from antctl.whatif.state import State, understood
 from computation.reachability.ends import Traffic
 from tests.computation.oracle import Oracle
 from tests.computation.reachability.states import enforced, states

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from antctl.api.mode import Mode
+from antctl.api.session import Session
 from antctl.flows.staged import StagedMarker
-from antctl.mode import Mode
-from antctl.session import Session
 from client import resources
 from tests.aggregator.store.shop import flow
 from tests.antctl.ui.browser import DESK, PHONE, Served, chromium, served, why_not

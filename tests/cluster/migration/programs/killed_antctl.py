@@ -13,8 +13,8 @@ import signal
 import sys
 from pathlib import Path
 
+from antctl.api.session import Session
 from antctl.main import run
-from antctl.session import Session
 
 steps_file, when, request = Path(sys.argv[1]), sys.argv[2], Session.request
 taken = []

@@ -1,0 +1,1 @@
+"""Send requests to the Kubernetes API, the controller and the agents."""

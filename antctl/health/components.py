@@ -1,0 +1,272 @@
+"""Check each component of an installation. All checks raise CommandError."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
+from antctl.api.lookup import AGENT_INFOS, in_lab
+from antctl.api.session import status_message
+from antctl.errors import CommandError, Forbidden
+from antctl.health.conditions import ENCRYPTED, ailment, silence
+from antctl.kube import manifests
+from antctl.kube.client import (
+    AGENT,
+    AGGREGATOR,
+    CONTROLLER,
+    REQUEST_TIMEOUT,
+    Kube,
+    Object,
+    abbreviate,
+    condition,
+    containers,
+    name_of,
+)
+from antctl.kube.pods import diagnose, is_unreachable
+from antctl.output import decode
+from apis.antrea.traceflows import NAMESPACE_LABEL
+from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
+
+CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
+REINSTALL = "Run antctl install again, or reapply your manifests. In a migration, run antctl migrate."
+_DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
+_STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
+COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
+_NAMED_POLICIES = 20  # each name takes a request
+# Kinds that are admitted even if the agents' feature gate of the same name is off.
+_AGENT_KINDS = {
+    "BGPPolicy": BGP_POLICIES,
+    "NodeLatencyMonitor": NODE_LATENCY_MONITORS,
+    "PacketCapture": PACKET_CAPTURES,
+    "TrafficControl": TRAFFIC_CONTROLS,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    subject: str
+    reason: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class Component:
+    summary: str
+    problems: list[Problem]
+    complete: bool = True  # false if a part could not be checked, which is not a failure
+
+    @property
+    def state(self) -> str:
+        return "Problem" if self.problems else "OK" if self.complete else "Unknown"
+
+
+def workload(
+    kube: Kube,
+    path: str,
+    *,
+    rolls: bool = True,
+    nodes: Container[str] | None = None,
+    may_be_empty: bool = False,
+) -> Component | None:
+    """Check the Pods and the rollout of a Deployment or DaemonSet. Return None if it does not exist.
+
+    If ``rolls`` is false, an upgrade leaves the Pods running, so outdated ones are healthy. If ``nodes`` is
+    given, Pods on other Nodes are a problem: they stay Ready for a while after their Node is deleted.
+    """
+    if not (found := kube.get(path)):
+        return None
+    name, namespace, status = name_of(found), found["metadata"]["namespace"], found.get("status", {})
+    selector = ",".join(f"{key}={value}" for key, value in found["spec"]["selector"]["matchLabels"].items())
+    pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
+    pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
+    problems = []
+    for pod in pods:
+        node = pod["spec"].get("nodeName")
+        subject = f"{name} on {node or 'no Node'}"
+        if node and nodes is not None and node not in nodes:
+            problems.append(Problem(subject, "the Node was deleted", _DELETED_NODE))
+        elif condition(pod, "Ready").get("status") != "True" or pod["metadata"].get("deletionTimestamp"):
+            problems.append(Problem(subject, *diagnose(pod)))
+    ready = len(pods) - len(problems)
+    desired = found["spec"].get("replicas", status.get("desiredNumberScheduled", 0))
+    updated = status.get("updatedReplicas", status.get("updatedNumberScheduled", 0))
+    if status.get("observedGeneration") != found["metadata"]["generation"]:
+        updated = 0
+    summary = f"{min(ready, desired)}/{desired} ready" + (
+        f", {updated} up to date" if updated < desired else ""
+    )
+    if not problems and not (
+        ready == desired and (desired or may_be_empty) and (updated == desired or not rolls)
+    ):
+        reason = "the rollout has not finished" if desired else "it has no Pods"
+        problems.append(
+            Problem(name, reason, f"kubectl -n {namespace} describe {found['kind'].lower()} {name}")
+        )
+    return Component(summary if problems else f"{summary}, {containers(found)[0]['image']}", problems)
+
+
+def _required_workload(
+    kube: Kube, path: str, nodes: Container[str] | None = None, may_be_empty: bool = False
+) -> Component:
+    if in_lab(kube.session):
+        return Component("run by antrea-lab", [])
+    missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
+    return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty) or Component("missing", [missing])
+
+
+def controllers(kube: Kube) -> Component:
+    component = _required_workload(kube, CONTROLLER)
+    reason = ailment(kube.get(CONTROLLER_INFO).get("controllerConditions") or [])
+    if reason and not component.problems:
+        component.problems.append(Problem("antrea-controller", reason, CONTROLLER_LOG))
+    return component
+
+
+def agents(kube: Kube, unmoved: Collection[str] = ()) -> Component:
+    """Report one problem per Node: that it is down, or else its Pod's state and its agent's own report.
+
+    ``unmoved`` are the Nodes that a migration has not finished moving.
+    """
+    nodes = kube.linux_nodes()
+    component = _required_workload(kube, AGENT, set(map(name_of, nodes)), may_be_empty=bool(unmoved))
+    problems = {problem.subject: problem for problem in component.problems}
+    infos = {name_of(info): info for info in kube.items(AGENT_INFOS)}
+    unchecked = []
+    for node in (each for each in nodes if name_of(each) not in unmoved):
+        subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
+        describe = f"kubectl describe node {name_of(node)}"
+        conditions = info.get("agentConditions") or []
+        unencrypted = [each for each in conditions if each["type"] == ENCRYPTED and each["status"] != "True"]
+        ready = condition(node, "Ready")
+        if not any(c["type"] == "CNIPluginReady" and c.get("reason") != "NotChecked" for c in conditions):
+            unchecked.append(name_of(node))
+        if is_unreachable(node):
+            problems[subject] = Problem(subject, "the Node is unreachable", describe)
+        elif reason := ailment(conditions) or " ".join(each.get("message", "") for each in unencrypted):
+            pod = info.get("podRef", {}).get("name")
+            remedy = f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else describe
+            if (known := problems.get(subject)) is None:
+                problems[subject] = Problem(subject, reason, remedy)
+            elif not silence(conditions):
+                problems[subject] = replace(known, reason=f"{known.reason}; its last report: {reason}")
+        elif ready.get("status") == "False":
+            reason = f"the Node is not ready: {ready.get('message', '')}"
+            problems.setdefault(subject, Problem(subject, reason, describe))
+    summary = component.summary
+    if unchecked and not problems and not in_lab(kube.session):
+        summary += f"; CNI directories not checked on {abbreviate(unchecked, 3)}"
+    return Component(summary, list(problems.values()))
+
+
+def agent_reports(kube: Kube, nodes: Collection[str]) -> list[Problem]:
+    """Return the problems that the agents of some Nodes report, or that they have not reported yet."""
+    problems = []
+    for node in nodes:
+        info = kube.get(f"{AGENT_INFOS}/{node}")
+        conditions = info.get("agentConditions") if "antrea-py" in info.get("version", "") else None
+        if reason := ailment(conditions or []):
+            problems.append(Problem(f"antrea-agent on {node}", reason, "antctl status"))
+    return problems
+
+
+def api_services(kube: Kube) -> Component:
+    parts = [manifests.BASE, *([manifests.FLOWS] if kube.get(AGGREGATOR) else [])]
+    expected = [name_of(obj) for obj in manifests.own_objects(parts).values() if obj["kind"] == "APIService"]
+    services = kube.items("/apis/apiregistration.k8s.io/v1/apiservices")
+    found = {name_of(each): each for each in services if each["spec"].get("service")}
+    names = sorted({*expected, *(name for name in found if name.endswith(".antrea.io"))})
+    problems = []
+    for name in names:
+        if name not in found:
+            problems.append(Problem(name, "the APIService is missing", REINSTALL))
+        elif (available := condition(found[name], "Available")).get("status") != "True":
+            service = "{namespace}/{name}".format(**found[name]["spec"]["service"])
+            remedy = (
+                f"Check that the Service {service} has ready Pods, and that no firewall blocks "
+                "kube-apiserver (docs/get-started/install.md#firewall-ports)."
+            )
+            problems.append(Problem(name, available.get("message") or "it is not available", remedy))
+    return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
+
+
+def feature_gates(kube: Kube) -> Component | None:
+    """Report objects that the agents ignore because their gate is off. Return None if there are none."""
+    used = []
+    for kind, resource in _AGENT_KINDS.items():
+        with suppress(Forbidden):
+            # A team's LocalPacketCapture must not make the cluster unhealthy.
+            if kube.items(resource.path(), labelSelector=f"!{NAMESPACE_LABEL}"):
+                used.append(kind)
+    problems = [
+        Problem(
+            gate["name"],
+            "its objects have no effect, because the feature gate is off",
+            f"Set featureGates.{gate['name']} to true in antrea-agent.conf, or delete the objects.",
+        )
+        for gate in (decode(kube.session.resource(GATES_PATH)) if used else ())
+        if gate["component"] == "agent" and gate["name"] in used and gate["status"] == "Disabled"
+    ]
+    return Component(f"{len(problems)} needed but off", problems) if problems else None
+
+
+def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
+    """``unmoved`` are the Nodes that a migration has not finished moving, which need not report."""
+    states = _policy_states(kube)
+    unchecked = {uid for uid, state in states.items() if not set(state["pendingNodes"]).isdisjoint(unmoved)}
+    for state in states.values():
+        state["pendingNodes"] = [node for node in state["pendingNodes"] if node not in unmoved]
+    problems: dict[str, Problem] = {}
+    for uid, state in sorted(states.items(), key=lambda item: not item[1]["failures"]):
+        if not state["failures"] and not state["pendingNodes"]:
+            continue
+        subject = f"Policy {uid}"
+        if len(problems) < _NAMED_POLICIES and (
+            source := kube.get(f"{COMPUTED_POLICIES}/{uid}").get("sourceRef")
+        ):
+            subject = f"{source['type']} {_qualified_name(source)}"
+        if state["failures"]:
+            problems[uid] = Problem(
+                subject, "; ".join(state["failures"]), "Correct the policy (docs/reference/limits.md)."
+            )
+        else:
+            reason = f"not yet realized on {', '.join(state['pendingNodes'])}"
+            problems[uid] = Problem(subject, reason, "Check the agents on those Nodes.")
+    # Only the status shows a policy that the controller could not compute.
+    for short, plural in (("acnp", "clusternetworkpolicies"), ("annp", "networkpolicies")):
+        for policy in kube.items(f"/apis/crd.antrea.io/v1beta1/{plural}"):
+            metadata, phase = policy["metadata"], policy.get("status", {}).get("phase") or "Pending"
+            if phase != "Realized" and not (phase == "Realizing" and metadata["uid"] in unchecked):
+                scope = f" -n {metadata['namespace']}" if short == "annp" else ""
+                subject = f"Antrea{policy['kind']} {_qualified_name(metadata)}"
+                remedy = f"kubectl describe {short} {name_of(policy)}{scope}"
+                problems.setdefault(metadata["uid"], Problem(subject, f"its phase is {phase}", remedy))
+    total = len(states.keys() | problems.keys())
+    unchecked -= problems.keys()
+    summary = f"{total - len(problems) - len(unchecked)}/{total} realized"
+    if unchecked:
+        summary += f"; {len(unchecked)} not confirmed by Nodes that have not moved"
+    return Component(summary, list(problems.values()), complete=not unchecked)
+
+
+def _qualified_name(reference: Object) -> str:
+    return "/".join(filter(None, (reference.get("namespace"), reference["name"])))
+
+
+def _policy_states(kube: Kube) -> dict[str, Object]:
+    """Return the PolicyStates by uid. They can only be watched; a bookmark follows the initial list."""
+    for seconds in ("1", "5", "30"):
+        query = {"watch": "1", "timeoutSeconds": seconds}
+        response = kube.session.request(_STATES, query, silence=REQUEST_TIMEOUT)
+        if response.status == 403:
+            raise Forbidden(status_message(response))
+        if response.status >= 400:
+            raise CommandError(f"the controller does not report their state: {status_message(response)}")
+        states: dict[str, Object] = {}
+        for event in map(decode, response.body.splitlines()):
+            if event["type"] == "BOOKMARK":
+                return states
+            if event["type"] == "ADDED":
+                states[name_of(event["object"])] = event["object"]
+    raise CommandError("the controller did not report all policies within 30 s")

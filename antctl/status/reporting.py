@@ -1,0 +1,159 @@
+"""Collect the health of all components, and format it for one screen."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from antctl.api.controller import CONTROLLER_INFO
+from antctl.api.transport import TransportError
+from antctl.errors import CommandError, Forbidden
+from antctl.health import components, pathmtu
+from antctl.health.components import Component, Problem
+from antctl.kube.client import (
+    AGENT,
+    AGGREGATOR,
+    BGP,
+    CONTROLLER,
+    NFT_OWNER,
+    OVS,
+    SURICATA,
+    Kube,
+    Progress,
+    name_of,
+    poll,
+)
+from antctl.output.terminal import wrapped
+from antctl.status import migration
+from apis.antrea.migration import Stage
+
+SHOWN = 3  # problems per component
+EXPLAIN_AFTER = 30.0  # seconds without progress
+
+_HALFWAY: dict[str, str] = {
+    Stage.PREVIOUS: "it runs the previous plugin, but may be cordoned or refuse new Pods",
+    Stage.STOPPED: "it has no Pod network, because it is between two plugins",
+    Stage.STARTING: "its agent is starting",
+    Stage.CHECKING: "its agent has not passed the checks, and it may be cordoned or refuse new Pods",
+}
+
+Report = dict[str, Component]
+
+
+def collect(kube: Kube, policies: bool = True) -> Report:
+    """Raises CommandError if the cluster is unreachable or antrea-py is not installed."""
+    record, trace = None, ""
+    with suppress(Forbidden):  # to the roles of earlier releases
+        record = migration.in_progress(kube)
+        trace = migration.find_trace(kube) if policies and not record else ""
+    stages = {name_of(node): migration.stage_of(node) for node in kube.linux_nodes()} if record else {}
+    is_finishing = record is not None and record.phase is migration.Phase.FINISHING
+    unmoved = {node for node, stage in stages.items() if stage != Stage.MOVED and not is_finishing}
+    daemon_set = partial(components.workload, may_be_empty=bool(unmoved))
+    if not record and not any(map(kube.get, (CONTROLLER, AGENT, CONTROLLER_INFO))):
+        raise CommandError(
+            f"antrea-py is not installed in the cluster at {kube.session.endpoint().url}: "
+            "run antctl install --image IMAGE"
+        )
+    checks: dict[str, Callable[[Kube], Component | None]] = {
+        "Controllers": components.controllers,
+        "Agents": partial(components.agents, unmoved=unmoved),
+        "Open vSwitch": partial(daemon_set, path=OVS),
+        "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
+        "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
+        "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
+        "Flow aggregator": partial(components.workload, path=AGGREGATOR),
+        "APIServices": components.api_services,
+    }
+    if policies:  # and the other checks that must not fail an installation
+        checks["Path MTU"] = pathmtu.between_nodes
+        checks["Policies"] = partial(components.policies, unmoved=unmoved)
+        checks["Feature gates"] = components.feature_gates
+    report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
+    if trace:
+        report["Migration"] = Component(migration.LOST, [Problem("Migration", trace, migration.RESTORE)])
+    for name, check in checks.items():
+        try:
+            if component := check(kube):
+                report[name] = component
+        except CommandError as error:
+            remedy = (
+                "Use an administrator's kubeconfig."
+                if isinstance(error, Forbidden)
+                else components.CONTROLLER_LOG
+            )
+            report[name] = Component("unknown", [Problem(name, str(error), remedy)])
+    return report
+
+
+def _migration(kube: Kube, record: migration.Record, stages: dict[str, str]) -> Component:
+    """A migration may rest between Nodes, but not on one, or in its first or last steps."""
+    resume = "Unless antctl migrate is running, resume with it, or go back with antctl migrate --rollback."
+    moved = sum(stage == Stage.MOVED for stage in stages.values())
+    summary = f"in progress, from {record.plugin}: {moved}/{len(stages)} Nodes moved"
+    problems = [
+        Problem(node, _HALFWAY.get(stage, f"its label has the unknown stage {stage!r}"), resume)
+        for node, stage in stages.items()
+        if stage not in ("", Stage.MOVED)
+    ]
+    with suppress(Forbidden):
+        problems += [
+            Problem(f"ExternalIPPool {pool}", "it selects no Node, so its Egresses are not in effect", resume)
+            for pool in migration.emptied_pools(kube)
+        ]
+    if record.phase is migration.Phase.RESTORING:
+        summary = f"rolling back to {record.plugin}"
+        problems.append(Problem("antrea-py", "it is being removed", "antctl migrate --rollback"))
+    elif record.phase is migration.Phase.FINISHING:
+        summary = f"in progress, from {record.plugin}: all Nodes moved"
+        problems.append(Problem(record.plugin, "it is being removed", resume))
+    elif not record.installed:
+        problems.append(Problem("antrea-controller", "it is being installed", resume))
+    return Component(summary, problems)
+
+
+def is_healthy(report: Report) -> bool:
+    return not any(component.problems for component in report.values())
+
+
+def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) -> Report:
+    """Return the first healthy report, or the last one after ``timeout`` seconds. Raises CommandError."""
+    report: Report = {}
+    last_line, explain_at = "", math.inf
+
+    def check() -> bool:
+        nonlocal report, last_line, explain_at
+        try:
+            report = collect(kube, policies)
+        except TransportError:  # the API server may be restarting
+            return False
+        line = "; ".join(f"{name} ({each.summary})" for name, each in report.items() if each.problems)
+        if line and line != last_line:
+            progress(f"Waiting for {line}")
+            explain_at = time.monotonic() + EXPLAIN_AFTER
+        if line and time.monotonic() >= explain_at:
+            progress(_describe(next(each.problems[0] for each in report.values() if each.problems)))
+            explain_at = math.inf
+        last_line = line
+        return is_healthy(report)
+
+    return report if timeout > 0 and poll(check, timeout) else collect(kube, policies)
+
+
+def to_text(report: Report, command: str = "antctl status") -> str:
+    lines = [f"{name:<17}{each.state:<9}{each.summary}" for name, each in report.items()]
+    for component in report.values():
+        if component.problems:
+            lines.append("")
+        lines += map(_describe, component.problems[:SHOWN])
+        if (more := len(component.problems) - SHOWN) > 0:
+            lines.append(f"... and {more} more: {command} -o yaml")
+    return "\n".join(lines) + "\n"
+
+
+def _describe(problem: Problem) -> str:
+    reason = "".join(c if c.isprintable() else " " for c in problem.reason[:1000])
+    return wrapped(f"{problem.subject}: {reason}") + f"\n  Next: {problem.remedy}"
