@@ -1,7 +1,7 @@
 """Build an Endpoint from a kubeconfig or a Pod's service account.
 
 This module handles tokens, token files, client certificates and basic authentication. client.execplugin runs
-exec plugins, and client.kubernetes_asyncio_light handles auth providers.
+exec plugins, and client.authproviders handles auth providers.
 """
 
 from __future__ import annotations
@@ -9,9 +9,10 @@ from __future__ import annotations
 import base64
 import os
 import ssl
+import warnings
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 from client.endpoint import Endpoint, Headers, TokenFile, basic, bearer, no_headers, tls_context
 from client.kubeconfigfile import read
@@ -21,6 +22,7 @@ from runtime.userfiles import UserFileError
 
 _HEADER_NAME = "!#$&'*+-.^_`|~"  # left unescaped, like letters and digits
 _OTHER_CREDENTIALS = ("token", "tokenFile", "username", "exec", "auth-provider")
+_AUTH_PROVIDERS = ("oidc", "gcp")
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
@@ -35,9 +37,11 @@ async def load(path: str | None = None, context: str | None = None, server: str 
     found = load_simple(path, context, server)
     if found is not None:
         return found
-    from client import kubernetes_asyncio_light
+    import asyncio  # most of antctl's commands start without it
 
-    return await kubernetes_asyncio_light.load(path, context, server)
+    endpoint = await asyncio.to_thread(load_blocking, path, context, server)
+    endpoint.proxy = endpoint.proxy or proxy_from_environment(endpoint.url)
+    return endpoint
 
 
 def load_simple(path: str, context: str | None = None, server: str | None = None) -> Endpoint | None:
@@ -49,23 +53,63 @@ def load_simple(path: str, context: str | None = None, server: str | None = None
     return from_document(document, path, context, server)
 
 
-def load_with_plugin(
+def load_blocking(
     path: str, context: str | None = None, server: str | None = None, **options: Any
-) -> Endpoint | None:
-    """Return the endpoint of a kubeconfig whose user authenticates by an exec plugin, else None.
+) -> Endpoint:
+    """Load any kubeconfig. Blocks while an exec plugin or auth provider runs. Raises ConfigurationError.
 
-    ``options`` are passed to ExecPlugin. Blocks while the plugin runs. Raises ConfigurationError.
+    ``options`` are passed to ExecPlugin or AuthProvider.
     """
     document = read(path)
     user = _user(document, context, path)
-    if not user.get("exec") or any(map(user.get, ("token", "tokenFile", "auth-provider"))):
+    endpoint = from_document(document, path, context, server)
+    provider, _ = _auth_provider(user, path)
+    if provider in _AUTH_PROVIDERS:
+        from client.authproviders import AuthProvider
+
+        chosen = context or document["current-context"]  # the user may switch contexts before a renewal
+        endpoint.headers = AuthProvider(
+            provider, lambda: _auth_provider(_user(read(path), chosen, path), path)[1], path, **options
+        )
+    elif _uses_exec_plugin(user):
+        _use_exec_plugin(endpoint, user["exec"], _cluster(document, context, path), path, **options)
+    elif provider and endpoint.headers is no_headers and not _data(user, "client-key", path):
+        raise ConfigurationError(
+            f"The kubeconfig {path} has the unsupported auth-provider {provider!r}: use an exec plugin."
+        )
+    return endpoint
+
+
+def proxy_from_environment(url: str) -> str | None:
+    """Return the URL's proxy from HTTPS_PROXY and NO_PROXY. aiohttp supports only http:// proxies."""
+    import urllib.request
+
+    parts = urlsplit(url)
+    if parts.hostname is None or urllib.request.proxy_bypass(parts.hostname):
         return None
+    proxy = urllib.request.getproxies().get(parts.scheme)
+    return proxy if proxy and proxy.startswith("http://") else None
+
+
+def _auth_provider(user: dict[str, Any], path: str) -> tuple[str, dict[str, Any]]:
+    """Return the name and the config of a user's auth provider. Both are empty if it has none."""
+    provider = user.get("auth-provider") or {}
+    if not isinstance(provider, dict) or not isinstance(provider.get("config") or {}, dict):
+        raise ConfigurationError(
+            f"The auth-provider of the kubeconfig {path}, or its config, is not a mapping: correct users."
+        )
+    return str(provider.get("name") or ""), provider.get("config") or {}
+
+
+def _uses_exec_plugin(user: dict[str, Any]) -> bool:
+    return bool(user.get("exec")) and not user.get("token") and not user.get("tokenFile")
+
+
+def _use_exec_plugin(
+    endpoint: Endpoint, spec: object, cluster: dict[str, Any], path: str, **options: Any
+) -> None:
     from client.execplugin import ExecPlugin
 
-    endpoint = from_document(document, path, context, server)
-    cluster = _named(
-        document, "clusters", _context(document, context, path).get("cluster", ""), "cluster", path
-    )
     ca = _data(cluster, "certificate-authority", path)
 
     def use_certificate(pem: str) -> None:
@@ -74,8 +118,7 @@ def load_with_plugin(
             tls.load_cert_chain(file)
         endpoint.tls = tls
 
-    endpoint.headers = ExecPlugin(user["exec"], _cluster_info(cluster, ca), path, use_certificate, **options)
-    return endpoint
+    endpoint.headers = ExecPlugin(spec, _cluster_info(cluster, ca), path, use_certificate, **options)
 
 
 def _cluster_info(cluster: dict[str, Any], ca: str | None) -> dict[str, Any]:
@@ -88,16 +131,6 @@ def _cluster_info(cluster: dict[str, Any], ca: str | None) -> dict[str, Any]:
         if isinstance(entry, dict) and entry.get("name") == "client.authentication.k8s.io/exec":
             info["config"] = entry.get("extension")
     return info
-
-
-def cluster_tls(path: str, context: str | None = None) -> ssl.SSLContext:
-    """Return a TLS context that verifies the kubeconfig's cluster."""
-    document = read(path)
-    cluster = _named(
-        document, "clusters", _context(document, context, path).get("cluster", ""), "cluster", path
-    )
-    ca = _data(cluster, "certificate-authority", path)
-    return _trust(ca, cluster, path)
 
 
 def cluster_name(path: str, context: str | None = None) -> str:
@@ -137,15 +170,20 @@ def in_cluster(server: str | None = None, directory: Path | None = None) -> Endp
     ca = directory / "ca.crt"
     if not ca.exists():
         raise ConfigurationError(f"The service account's CA {ca} is missing: mount the service account.")
-    return Endpoint(_url(server), tls_context(ca_file=str(ca)), headers=TokenFile(directory / "token"))
+    try:
+        tls = tls_context(ca_file=str(ca))
+    except OSError as error:
+        raise ConfigurationError(
+            f"The service account's CA {ca} cannot be used: {error}. Check the ConfigMap kube-root-ca.crt."
+        ) from error
+    return Endpoint(_url(server), tls, headers=TokenFile(directory / "token"))
 
 
 def from_document(
     document: dict[str, Any], path: str, context: str | None = None, server: str | None = None
 ) -> Endpoint:
     """The endpoint of a kubeconfig's (current) context. ``path`` names it in errors."""
-    chosen = _context(document, context, path)
-    cluster = _named(document, "clusters", chosen.get("cluster", ""), "cluster", path)
+    cluster = _cluster(document, context, path)
     user = _user(document, context, path)
     url = _url(server or cluster.get("server") or _missing(path, "the cluster's server"))
     tls = None
@@ -173,11 +211,6 @@ def _headers(user: dict[str, Any]) -> Headers:
     return no_headers
 
 
-def acting_as(path: str, context: str | None = None) -> tuple[tuple[str, str], ...]:
-    """Return the impersonation headers of a kubeconfig's user. Raises ConfigurationError."""
-    return _acting_as(_user(read(path), context, path), path)
-
-
 def _acting_as(user: dict[str, Any], path: str) -> tuple[tuple[str, str], ...]:
     """Convert a user's ``as*`` keys to impersonation headers, as kubectl does."""
     groups, extra = user.get("as-groups") or [], user.get("as-user-extra") or {}
@@ -200,19 +233,15 @@ def _acting_as(user: dict[str, Any], path: str) -> tuple[tuple[str, str], ...]:
     return ()
 
 
-def token_file(path: str) -> TokenFile | None:
-    """The tokenFile of the kubeconfig's current user, if that is how it authenticates."""
-    user = _user(read(path), None, path)
-    if user.get("token") or not user.get("tokenFile"):
-        return None
-    return TokenFile(str(user["tokenFile"]))
-
-
 def _context(document: dict[str, Any], name: str | None, path: str) -> dict[str, Any]:
     wanted = name or document.get("current-context")
     if not wanted:
         raise ConfigurationError(f"The kubeconfig {path} has no current-context: set one.")
     return _named(document, "contexts", wanted, "context", path)
+
+
+def _cluster(document: dict[str, Any], context: str | None, path: str) -> dict[str, Any]:
+    return _named(document, "clusters", _context(document, context, path).get("cluster", ""), "cluster", path)
 
 
 def _user(document: dict[str, Any], context: str | None, path: str) -> dict[str, Any]:
@@ -271,3 +300,41 @@ def _load_certificate(tls: ssl.SSLContext, user: dict[str, Any], path: str) -> N
             raise ConfigurationError(
                 f"The client certificate and key of the kubeconfig {path} do not load: {error}."
             ) from error
+
+
+def load_with_plugin(
+    path: str, context: str | None = None, server: str | None = None, **options: Any
+) -> Endpoint | None:
+    """Deprecated. Like `load_blocking`, but return None unless an exec plugin authenticates the user."""
+    _warn_deprecated("load_with_plugin")
+    user = _user(read(path), context, path)
+    if user.get("auth-provider") or not _uses_exec_plugin(user):
+        return None
+    return load_blocking(path, context, server, **options)
+
+
+def cluster_tls(path: str, context: str | None = None) -> ssl.SSLContext:
+    """Deprecated. Return a TLS context that verifies the kubeconfig's cluster."""
+    _warn_deprecated("cluster_tls")
+    cluster = _cluster(read(path), context, path)
+    ca = _data(cluster, "certificate-authority", path)
+    return _trust(ca, cluster, path)
+
+
+def acting_as(path: str, context: str | None = None) -> tuple[tuple[str, str], ...]:
+    """Deprecated. Return the impersonation headers of a kubeconfig's user. Raises ConfigurationError."""
+    _warn_deprecated("acting_as")
+    return _acting_as(_user(read(path), context, path), path)
+
+
+def token_file(path: str) -> TokenFile | None:
+    """Deprecated. The tokenFile of the kubeconfig's current user, if that is how it authenticates."""
+    _warn_deprecated("token_file")
+    user = _user(read(path), None, path)
+    if user.get("token") or not user.get("tokenFile"):
+        return None
+    return TokenFile(str(user["tokenFile"]))
+
+
+def _warn_deprecated(name: str) -> None:
+    warnings.warn(f"kubeconfig.{name} is deprecated: use load_blocking", DeprecationWarning, stacklevel=3)

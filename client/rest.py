@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import urlencode
 
 import aiohttp
 import msgspec
@@ -91,8 +92,13 @@ class RestClient:
                 read_bufsize=READ_BUFFER,
                 timeout=aiohttp.ClientTimeout(total=REQUEST_TIMEOUT, sock_connect=CONNECT_TIMEOUT),
                 headers={"User-Agent": self.user_agent},
+                **self._session_options(),
             )
         return self._session
+
+    def _session_options(self) -> dict[str, Any]:
+        """Return a subclass's additional arguments for ``aiohttp.ClientSession``."""
+        return {}
 
     async def close(self) -> None:
         if self._session is not None:
@@ -176,31 +182,38 @@ class RestClient:
         all_headers = {"Accept": accept, **await self.endpoint.headers(), **(headers or {})}
         if data is not None:
             all_headers["Content-Type"] = content_type
-        options: dict[str, Any] = {}
         if timeout is None:
             timeout = REQUEST_TIMEOUT
-        if isinstance(timeout, aiohttp.ClientTimeout):
-            options["timeout"] = timeout
-        elif timeout is not None:
-            options["timeout"] = aiohttp.ClientTimeout(total=timeout or None, sock_connect=CONNECT_TIMEOUT)
-        if self.endpoint.server_name:
-            options["server_hostname"] = self.endpoint.server_name
-        if self.endpoint.tls is not None:  # an exec plugin replaces it with each new client certificate
-            options["ssl"] = self.endpoint.tls
-        if self.endpoint.proxy:
-            options["proxy"] = self.endpoint.proxy
+        if not isinstance(timeout, aiohttp.ClientTimeout):
+            timeout = aiohttp.ClientTimeout(total=timeout or None, sock_connect=CONNECT_TIMEOUT)
+        url = self.endpoint.url + path
         if query:
-            options["params"] = {key: _text(value) for key, value in query.items()}
-        async with self.session().request(
-            method,
-            self.endpoint.url + path,
-            data=data,
-            headers=[*all_headers.items(), *self.endpoint.acting_as],
-            allow_redirects=False,
-            **options,
-        ) as response:
+            url += ("&" if "?" in path else "?") + urlencode({key: _text(query[key]) for key in query})
+        fields = [*all_headers.items(), *self.endpoint.acting_as]
+        async with await self._send(method, url, fields, data, timeout) as response:
             self.endpoint.note_response(response.status, all_headers)
             yield response
+
+    async def _send(
+        self,
+        method: str,
+        url: str,
+        headers: Sequence[tuple[str, str]],
+        data: bytes | None,
+        timeout: aiohttp.ClientTimeout,
+    ) -> aiohttp.ClientResponse:
+        """Send a request, and return the response without reading its body."""
+        return await self.session().request(
+            method,
+            url,
+            data=data,
+            headers=headers,
+            timeout=timeout,
+            allow_redirects=False,
+            server_hostname=self.endpoint.server_name or None,
+            ssl=self.endpoint.tls or True,  # an exec plugin replaces it with each new client certificate
+            proxy=self.endpoint.proxy or None,
+        )
 
     def _failure(self, path: str, error: BaseException) -> ConnectionFailed:
         self.failed_at = loop_time()

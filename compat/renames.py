@@ -417,6 +417,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "aggregator.correlation": {"Correlator.tell_all": "export_pending"},
     "aggregator.store.sql": {"Question": "SQLQuery"},
+    "antctl.api.session": {"RELOAD_SECONDS": "client.credentials:MAX_AGE"},
     "antctl.checks.cluster": {"OLDEST": "antctl.kube.client:OLDEST_KUBERNETES"},
     "antctl.checks.encryption": {"INFOS": "antctl.api.lookup:AGENT_INFOS"},
     "antctl.commands": {
@@ -469,6 +470,7 @@ NAMES: dict[str, dict[str, str]] = {
     "apiserver.webhooks.limits": {"Holding": "BodyBudget", "Stay": "Reservation"},
     "apiserver.webhooks.workerprocess": {"apart": "run_in_subprocess"},
     "client.controller": {"Whereabouts": "ControllerLocation"},
+    "client.execplugin": {"MARGIN": "client.credentials:MARGIN", "TIMEOUT": "client.credentials:TIMEOUT"},
     "client.informer": {
         "AT_ONCE": "compat.constants:TABLE_BATCH_SIZE",
         "Part.tell": "notify",

@@ -13,7 +13,7 @@ from apiserver.connections.limits import is_local
 from apiserver.delegation import Access
 from apiserver.health import HealthNote
 from apiserver.listener import Limits, Listener
-from client import kubernetes_asyncio_light
+from client import kubernetes
 from client.leaderelection.leader_tasks import LeaderTasks
 from controller import config, registry
 from controller.assembly import register_features
@@ -33,7 +33,7 @@ logger = log.get("controller")
 async def serve(supervisor: Supervisor, settings: Settings) -> None:
     """Build and start the controller's components, which keep running under the supervisor."""
     allocator.map_large_buffers()
-    endpoint = await kubernetes_asyncio_light.load(
+    endpoint = await kubernetes.load(
         settings.config.client_connection.kubeconfig or None,
         server=settings.config.kube_api_server_override or None,
     )
@@ -107,9 +107,7 @@ def _lead(controller: Controller, features: Sequence[Feature]) -> None:
 
 
 def _settings(path: str) -> Settings:
-    settings = config.load(path, registry.FEATURES)
-    kubernetes_asyncio_light.modules()  # import now, or it would block the event loop for 50 ms
-    return settings
+    return config.load(path, registry.FEATURES)
 
 
 _command = command.daemon(

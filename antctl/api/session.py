@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from client.endpoint import Endpoint
 
 NOT_FOUND = "404 page not found"  # the body for an unknown path
-RELOAD_SECONDS = 240.0  # what plugins give lives an hour: ask well before that
 
 
 @dataclass(slots=True)
@@ -205,10 +203,7 @@ def resolve_kubeconfig(session: Session) -> Endpoint:
     path = session.kubeconfig_path
     if kubeconfigfile.present(path):
         try:
-            found = kubeconfig.load_simple(path, session.context, server)
-            if found is not None:
-                return found
-            return _with_plugins(path, server, context=session.context)
+            return kubeconfig.load_blocking(path, session.context, server, error_type=CommandError)
         except ConfigurationError as error:
             raise CommandError(f"failed to build kubeconfig from file at path '{path}': {error}") from error
     if session.kubeconfig or session.context:
@@ -220,45 +215,3 @@ def resolve_kubeconfig(session: Session) -> Endpoint:
             f"failed to resolve kubeconfig: neither a valid kubeconfig file was found at '{path}', "
             f"nor could InClusterConfig be used: {error}"
         ) from error
-
-
-def _with_plugins(
-    path: str, server: str | None, reload_seconds: float = RELOAD_SECONDS, context: str | None = None
-) -> Endpoint:
-    """Return the endpoint of a kubeconfig that uses an exec plugin or auth provider.
-
-    Credentials are renewed after ``reload_seconds``, unless an exec plugin states an expiry. Raises
-    ConfigurationError.
-    """
-    import asyncio
-
-    from client.endpoint import Endpoint, tls_context
-    from client.kubeconfig import cluster_tls, load_with_plugin
-    from client.kubernetes_asyncio_light import load
-    from runtime.errors import ConfigurationError
-
-    if found := load_with_plugin(path, context, server, max_age=reload_seconds, error_type=CommandError):
-        return found
-
-    async def resolve() -> tuple[Endpoint, dict[str, str]]:
-        made = await load(path, context, server)
-        return made, await made.headers()
-
-    made, headers = asyncio.run(resolve())
-    resolved_at = time.monotonic()
-
-    async def renewed() -> dict[str, str]:
-        """Return the credential headers. It blocks only to renew them; ``antctl proxy`` calls it in
-        a thread.
-        """
-        nonlocal headers, resolved_at
-        if time.monotonic() - resolved_at > reload_seconds:
-            try:
-                headers = asyncio.run(resolve())[1]
-            except ConfigurationError as error:
-                raise CommandError(f"the credentials of {path} cannot be renewed: {error}") from error
-            resolved_at = time.monotonic()
-        return headers
-
-    tls = cluster_tls(path, context) if made.url.startswith("https") else None
-    return Endpoint(made.url, tls or tls_context(), made.server_name, renewed, made.acting_as)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import re
 import select
 import sys
@@ -13,7 +12,6 @@ import msgspec
 from msgspec.structs import replace
 
 from antctl.api.session import Session, status_message
-from antctl.api.transport import finish
 from antctl.errors import CommandError
 from antctl.flows.cluster import Cluster
 from antctl.flows.isolation import Isolation
@@ -108,20 +106,14 @@ def _how_ends_are_read(query: FlowQuery) -> str:
 def _follow(session: Session, query: FlowQuery, after: str, write: Callable[[Sequence[Flow]], None]) -> None:
     import asyncio  # with aiohttp more than all the rest of the command
 
-    from client.endpoint import RenewableCredentials
     from client.errors import ApiError, ConnectionFailed
     from client.flows import follow_flows
     from client.rest import RestClient
 
     endpoint = session.endpoint()
 
-    async def headers() -> dict[str, str]:
-        return dict(await asyncio.to_thread(finish, endpoint.headers()))  # an auth provider blocks
-
     async def relay() -> None:
-        may_block = not isinstance(endpoint.headers, RenewableCredentials)
-        target = dataclasses.replace(endpoint, headers=headers) if may_block else endpoint
-        async with RestClient(target, "antctl") as rest:
+        async with RestClient(endpoint, "antctl") as rest:
             with suppress(TimeoutError):
                 async with asyncio.timeout(session.timeout or None):
                     async for flows in follow_flows(rest, query, after, _tell):

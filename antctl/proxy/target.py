@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from multidict import CIMultiDict
 
-from antctl.api.transport import finish
 from antctl.errors import CommandError
 
 if TYPE_CHECKING:
@@ -45,8 +44,7 @@ class Target:
             return kept
         sent = given.copy()
         if "Authorization" not in sent:
-            # Off the loop: a kubeconfig's plugin is a program that may have to be run again.
-            sent.update(await asyncio.to_thread(lambda: dict(finish(self.endpoint.headers()))))
+            sent.update(await self.endpoint.headers())
         if "Impersonate-User" not in sent:
             sent.extend(self.endpoint.acting_as)
         return sent

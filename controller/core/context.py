@@ -15,10 +15,9 @@ from apiserver.dynamiccertificates.serving import Certificates
 from apiserver.server import ApiServer
 from apiserver.stores import Stores
 from client.endpoint import Endpoint
-from client.leaderelection.leader_tasks import LeadersClient
+from client.kubernetes import KubernetesClient, KubernetesLeadersClient
 from client.leaderelection.lease import Leadership
 from client.resources import NODES
-from client.rest import RestClient
 from computation.graph import Graph
 from controller.config import Environment, Settings
 from controller.config.limits import SHARED_RESOURCES
@@ -48,10 +47,10 @@ class Controller:
         self.environment = environment
         self.features: list[object] = []  # those created so far; see ``find``
 
-        self.kube = RestClient(endpoint, user_agent=f"antrea-controller/{version.FULL}")
+        self.kube = KubernetesClient(endpoint, user_agent=f"antrea-controller/{version.FULL}")
         supervisor.on_close("the connections to the Kubernetes API", self.kube.close)
         # The Lease has its own connections, so that a renewal needs no handshake when reviews use all others.
-        lease_client = RestClient(endpoint, self.kube.user_agent)
+        lease_client = KubernetesClient(endpoint, self.kube.user_agent)
         supervisor.on_close("the Lease's API connections", lease_client.close)
         self.leadership = Leadership(
             lease_client,
@@ -60,7 +59,7 @@ class Controller:
             lease_seconds=value.leader_election.lease_seconds,
         )
         # Another client, for leader-only writes.
-        self.leader = LeadersClient(endpoint, self.kube.user_agent, self.leadership)
+        self.leader = KubernetesLeadersClient(endpoint, self.kube.user_agent, self.leadership)
         supervisor.on_close("the leader's API connections", self.leader.close)
         self.exchange = ReportReplicator()  # shares agent reports between replicas
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from antctl import main
-from antctl.api.session import _with_plugins
 from antctl.api.transport import finish
 from antctl.errors import CommandError
+from client.kubeconfig import load_blocking
 from runtime.version import FULL
 from tests.antctl.server import FixedServer, write_kubeconfig
 
@@ -89,9 +89,9 @@ def test_a_plugin_of_the_kubeconfig_is_run_again_when_its_token_is_old(tmp_path:
     }  # fmt: skip
     path = write_kubeconfig(tmp_path / "k", "http://cluster.invalid", {"exec": spec})
 
-    fresh = _with_plugins(str(path), None, reload_seconds=3600)
+    fresh = load_blocking(str(path), max_age=3600, error_type=CommandError)
     assert [finish(fresh.headers()) for _ in range(3)] == [{"Authorization": "Bearer t1"}] * 3
-    old = _with_plugins(str(path), None, reload_seconds=0)
+    old = load_blocking(str(path), max_age=0, error_type=CommandError)
     assert finish(old.headers()) == {"Authorization": "Bearer t3"}
     broken.touch()
     with pytest.raises(CommandError, match="cannot be renewed"):

@@ -121,10 +121,10 @@ class Api(Protocol):
 
 
 @asynccontextmanager
-async def serving(api: Api) -> AsyncIterator[RestClient]:
+async def serving(api: Api, client_class: type[RestClient] = RestClient) -> AsyncIterator[RestClient]:
     runner = web.AppRunner(api.app, shutdown_timeout=0.1)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()
-    async with RestClient(Endpoint(f"http://127.0.0.1:{runner.addresses[0][1]}")) as client:
+    async with client_class(Endpoint(f"http://127.0.0.1:{runner.addresses[0][1]}")) as client:
         yield client
     await runner.cleanup()

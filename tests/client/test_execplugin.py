@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from antctl.api.session import _with_plugins
 from antctl.api.transport import exchange
 from apiserver.issuing import issue
 from client import kubeconfig
@@ -55,9 +55,11 @@ async def whoami(client: RestClient) -> Any:
     return (await client.request("GET", "/whoami")).json()
 
 
-async def test_an_expired_token_is_renewed_once_for_all_requests(plugin: Plugin, secured: Secured) -> None:
+async def test_an_expired_token_is_renewed_once_for_all_requests(
+    client_class, plugin: Plugin, secured: Secured
+) -> None:
     plugin.returns(PAST, token="old")
-    async with RestClient(await kubeconfig.load(plugin.kubeconfig)) as client:
+    async with client_class(await kubeconfig.load(plugin.kubeconfig)) as client:
         plugin.output.unlink()
         with pytest.raises(ConnectionFailed, match="cannot be renewed: sh exited with status 1"):
             await whoami(client)
@@ -67,7 +69,9 @@ async def test_an_expired_token_is_renewed_once_for_all_requests(plugin: Plugin,
     assert [run["spec"]["cluster"]["server"] for run in plugin.runs()] == [secured.url] * 3
 
 
-async def test_a_401_renews_the_token_and_the_certificate(plugin: Plugin, secured: Secured) -> None:
+async def test_a_401_renews_the_token_and_the_certificate(
+    client_class, plugin: Plugin, secured: Secured
+) -> None:
     def log_in(name: str) -> None:
         pair = issue(secured.authority, name, client=True)
         plugin.returns(
@@ -78,7 +82,7 @@ async def test_a_401_renews_the_token_and_the_certificate(plugin: Plugin, secure
         )
 
     log_in("old")
-    async with RestClient(await kubeconfig.load(plugin.kubeconfig)) as client:
+    async with client_class(await kubeconfig.load(plugin.kubeconfig)) as client:
         log_in("new")
         assert await whoami(client) == {"authorization": "Bearer old", "client": ["old"]}
         with pytest.raises(ApiError):
@@ -89,7 +93,7 @@ async def test_a_401_renews_the_token_and_the_certificate(plugin: Plugin, secure
 async def test_antctl_runs_the_plugin_again_after_a_401(plugin: Plugin) -> None:
     def requests() -> list[str]:
         plugin.returns(FUTURE, token="old")
-        endpoint = _with_plugins(plugin.kubeconfig, None, reload_seconds=0)
+        endpoint = kubeconfig.load_blocking(plugin.kubeconfig, max_age=0)
         plugin.returns(FUTURE, token="new")
         paths = "/whoami", "/unauthorized", "/whoami"
         return [exchange(endpoint, "GET", path, None, None, "*/*", 60).text for path in paths]
@@ -116,3 +120,18 @@ async def test_bad_output_is_reported_without_its_secrets(
     with pytest.raises(ConfigurationError, match=problem) as raised:
         await kubeconfig.load(plugin.kubeconfig)
     assert "s3cret" not in str(raised.value)
+
+
+async def test_deprecated_loaders_warn_and_still_work(plugin: Plugin) -> None:
+    plugin.returns(FUTURE, token="t")
+    path = plugin.kubeconfig
+    with pytest.deprecated_call():
+        old = importlib.reload(importlib.import_module("client.kubernetes_asyncio_light"))
+    assert old.modules().configuration.Configuration
+    with pytest.deprecated_call():
+        endpoints = [await old.load(path), kubeconfig.load_with_plugin(path)]
+    assert [await each.headers() for each in endpoints] == [{"Authorization": "Bearer t"}] * 2
+    with pytest.deprecated_call():
+        assert (kubeconfig.token_file(path), kubeconfig.acting_as(path)) == (None, ())
+    with pytest.deprecated_call():
+        assert len(kubeconfig.cluster_tls(path).get_ca_certs()) == 1

@@ -40,7 +40,7 @@ def test_of_several_files_the_first_that_has_a_name_counts(files: tuple[Path, Pa
     found = kubeconfig.load_simple(paths)
     assert found is not None
     assert found.url == "http://red"
-    assert kubeconfig.token_file(paths).path == mine.parent / "mine"  # type: ignore[union-attr]
+    assert found.headers.path == mine.parent / "mine"
 
 
 def test_names_of_files_are_relative_to_the_file_that_has_them(files: tuple[Path, Path]) -> None:

@@ -6,9 +6,8 @@ import asyncio
 import base64
 import json
 import socket
-import subprocess
-import sys
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import aiohttp
@@ -19,30 +18,29 @@ from aiohttp import web
 
 from apiserver.certificates import ServingTLS
 from apiserver.issuing import create_authority, issue
-from client import kubeconfig, kubernetes_asyncio_light
+from client import kubeconfig, kubernetes
 from client.controller import ControllerLocator
 from client.endpoint import Endpoint, TokenFile, no_headers, tls_context
 from client.errors import ApiError, ConnectionFailed
 from client.rest import MERGE_PATCH, PROTOBUF, RestClient
 from runtime.errors import ConfigurationError
 from tests.client.kubernetes_api import ScriptedApi, serving
-from tests.support.patience import stretched
 from tests.support.virtualtime import sleep_until
 
 
-async def test_requests_carry_body_query_and_content_type() -> None:
-    async with serving(ScriptedApi()) as client:
+async def test_requests_carry_body_query_and_content_type(client_class) -> None:
+    async with serving(ScriptedApi(), client_class) as client:
         answer = (await client.request("GET", "/echo", query={"a": "b c", "n": 5, "yes": True})).json()
         assert answer["query"] == {"a": "b c", "n": "5", "yes": "true"}
         answer = json.loads(await client.patch("/echo", {"x": [1]}))
-        assert (answer["method"], answer["body"]) == ("PATCH", '{"x":[1]}')
+        assert (answer["method"], json.loads(answer["body"])) == ("PATCH", {"x": [1]})
         assert answer["headers"]["Content-Type"] == MERGE_PATCH
 
 
-async def test_errors_carry_status_reason_and_message() -> None:
+async def test_errors_carry_status_reason_and_message(client_class) -> None:
     api = ScriptedApi()
     api.list_failures = [409]
-    async with serving(api) as client:
+    async with serving(api, client_class) as client:
         with pytest.raises(ApiError) as refused:
             await client.get("/api/v1/things")
         assert (refused.value.status, refused.value.message) == (409, "not now")
@@ -51,17 +49,17 @@ async def test_errors_carry_status_reason_and_message() -> None:
         assert missing.value.status == 404
 
 
-async def test_errors_are_read_in_protobuf_too() -> None:
+async def test_errors_are_read_in_protobuf_too(client_class) -> None:
     api = ScriptedApi()
     api.protobuf, api.list_failures = True, [504]
-    async with serving(api) as client:
+    async with serving(api, client_class) as client:
         with pytest.raises(ApiError) as refused:
             await client.get("/api/v1/things", accept=PROTOBUF)
     assert (refused.value.status, refused.value.reason, refused.value.message) == (504, "Timeout", "not now")
 
 
-async def test_no_answer_is_a_failed_connection() -> None:
-    async with RestClient(Endpoint("http://127.0.0.1:1")) as client:
+async def test_no_answer_is_a_failed_connection(client_class) -> None:
+    async with client_class(Endpoint("http://127.0.0.1:1")) as client:
         with pytest.raises(ConnectionFailed, match=r"127\.0\.0\.1:1"):
             await client.get("/x")
 
@@ -69,7 +67,7 @@ async def test_no_answer_is_a_failed_connection() -> None:
 @pytest.mark.parametrize(
     "rubbish", [b"", b"\x00\xff" * 50, b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nshort"]
 )
-async def test_rubbish_is_a_failed_connection(rubbish: bytes) -> None:
+async def test_rubbish_is_a_failed_connection(client_class, rubbish: bytes) -> None:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(100)
         writer.write(rubbish)
@@ -77,7 +75,7 @@ async def test_rubbish_is_a_failed_connection(rubbish: bytes) -> None:
 
     server = await asyncio.start_server(answer, "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
-    async with server, RestClient(Endpoint(f"http://127.0.0.1:{port}")) as client:
+    async with server, client_class(Endpoint(f"http://127.0.0.1:{port}")) as client:
         with pytest.raises(ConnectionFailed):
             await client.get("/x")
 
@@ -112,6 +110,16 @@ class Secured:
         ]
         return web.json_response({"authorization": request.headers.get("Authorization"), "client": names})
 
+    @asynccontextmanager
+    async def running(self):
+        runner = web.ServerRunner(web.Server(self.handle))  # type: ignore[arg-type]
+        await runner.setup()
+        site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=self.tls.context)
+        await site.start()
+        self.port = runner.addresses[0][1]
+        yield self
+        await runner.cleanup()
+
     @property
     def url(self) -> str:
         return f"https://127.0.0.1:{self.port}"
@@ -119,14 +127,8 @@ class Secured:
 
 @pytest_asyncio.fixture
 async def secured() -> AsyncIterator[Secured]:
-    made = Secured()
-    runner = web.ServerRunner(web.Server(made.handle))  # type: ignore[arg-type]
-    await runner.setup()
-    site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=made.tls.context)
-    await site.start()
-    made.port = runner.addresses[0][1]
-    yield made
-    await runner.cleanup()
+    async with Secured().running() as server:
+        yield server
 
 
 def write_kubeconfig(path: Path, server: Secured, user: dict[str, object], **cluster: object) -> Path:
@@ -163,15 +165,19 @@ def users(secured: Secured, directory: Path) -> list[tuple[dict[str, object], di
     ]
 
 
-async def test_kubeconfigs_authenticate_alike_in_both_loaders(secured: Secured, tmp_path: Path) -> None:
+async def test_kubeconfigs_authenticate_alike_in_both_loaders(
+    client_class, secured: Secured, tmp_path: Path
+) -> None:
     for user, seen in users(secured, tmp_path):
         path = str(write_kubeconfig(tmp_path / "config", secured, user))
-        for endpoint in (await kubeconfig.load(path), await kubernetes_asyncio_light.load(path)):
-            async with RestClient(endpoint) as client:
+        for endpoint in (await kubeconfig.load(path), await kubernetes.load(path)):
+            async with client_class(endpoint) as client:
                 assert (await client.request("GET", "/whoami")).json() == seen
 
 
-async def test_both_loaders_give_connections_with_tcp_keepalive(secured: Secured, tmp_path: Path) -> None:
+async def test_both_loaders_give_connections_with_tcp_keepalive(
+    client_class, secured: Secured, tmp_path: Path
+) -> None:
     async def keepalive(
         request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
     ) -> aiohttp.ClientResponse:
@@ -185,13 +191,13 @@ async def test_both_loaders_give_connections_with_tcp_keepalive(secured: Secured
 
     seen: list[tuple[int, int]] = []
     path = str(write_kubeconfig(tmp_path / "config", secured, {"token": "t"}))
-    for load in (kubeconfig.load, kubernetes_asyncio_light.load):
-        async with RestClient(await load(path)) as client:
+    for load in (kubeconfig.load, kubernetes.load):
+        async with client_class(await load(path)) as client:
             await client.session().get(f"{secured.url}/x", middlewares=[keepalive])
     assert seen == [(1, 8), (1, 8)]
 
 
-async def test_both_loaders_verify_the_server(secured: Secured, tmp_path: Path) -> None:
+async def test_both_loaders_verify_the_server(client_class, secured: Secured, tmp_path: Path) -> None:
     path = write_kubeconfig(tmp_path / "config", secured, {"token": "t"})
     document = yaml.safe_load(path.read_text())
 
@@ -201,8 +207,8 @@ async def test_both_loaders_verify_the_server(secured: Secured, tmp_path: Path) 
         path.write_text(yaml.safe_dump(document))
         return str(path)
 
-    for load in (kubeconfig.load, kubernetes_asyncio_light.load):
-        async with RestClient(await load(trust(create_authority("another").certificate))) as client:
+    for load in (kubeconfig.load, kubernetes.load):
+        async with client_class(await load(trust(create_authority("another").certificate))) as client:
             with pytest.raises(ConnectionFailed, match="CERTIFICATE_VERIFY_FAILED"):
                 await client.get("/x")
         with pytest.raises(ConfigurationError, match="certificate"):
@@ -210,23 +216,25 @@ async def test_both_loaders_verify_the_server(secured: Secured, tmp_path: Path) 
 
 
 async def test_inline_keys_are_written_to_no_disk(
-    secured: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    client_class, secured: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (scratch := tmp_path / "scratch").mkdir()
     monkeypatch.setattr("tempfile.tempdir", str(scratch))
     for user, _ in users(secured, tmp_path):
-        await kubernetes_asyncio_light.load(str(write_kubeconfig(tmp_path / "config", secured, user)))
+        path = str(write_kubeconfig(tmp_path / "config", secured, user))
+        async with client_class(await kubernetes.load(path)) as client:
+            await client.get("/x")
     assert list(scratch.iterdir()) == []
 
 
-async def test_a_kubeconfig_says_as_whom_to_act(secured: Secured, tmp_path: Path) -> None:
+async def test_a_kubeconfig_says_as_whom_to_act(client_class, secured: Secured, tmp_path: Path) -> None:
     user: dict[str, object] = {
         "token": "t", "as": "eve", "as-uid": "7", "as-groups": ["dev", "ops"],
         "as-user-extra": {"example.com/why": ["a", "b"]},
     }  # fmt: skip
     path = str(write_kubeconfig(tmp_path / "config", secured, user))
-    for endpoint in (await kubeconfig.load(path), await kubernetes_asyncio_light.load(path)):
-        async with RestClient(endpoint) as client:
+    for endpoint in (await kubeconfig.load(path), await kubernetes.load(path)):
+        async with client_class(endpoint) as client:
             seen = (await client.request("GET", "/headers")).json()
         assert [pair for pair in seen if pair[0].startswith("Impersonate-")] == [
             ["Impersonate-User", "eve"],
@@ -245,7 +253,7 @@ async def test_groups_without_a_user_to_act_as_are_refused(secured: Secured, tmp
         await kubeconfig.load(str(path))
 
 
-async def test_an_exec_plugin_gives_the_token(secured: Secured, tmp_path: Path) -> None:
+async def test_an_exec_plugin_gives_the_token(client_class, secured: Secured, tmp_path: Path) -> None:
     plugin = tmp_path / "plugin"
     credential = {
         "apiVersion": "client.authentication.k8s.io/v1",
@@ -256,20 +264,22 @@ async def test_an_exec_plugin_gives_the_token(secured: Secured, tmp_path: Path) 
     plugin.chmod(0o700)
     spec = {"apiVersion": credential["apiVersion"], "command": str(plugin), "interactiveMode": "Never"}
     path = write_kubeconfig(tmp_path / "config", secured, {"exec": spec})
-    async with RestClient(await kubeconfig.load(str(path))) as client:
+    async with client_class(await kubeconfig.load(str(path))) as client:
         answer = (await client.request("GET", "/whoami")).json()
     assert answer["authorization"] == "Bearer from-a-plugin"
 
 
-async def test_the_certificate_is_checked_unless_told_otherwise(secured: Secured, tmp_path: Path) -> None:
+async def test_the_certificate_is_checked_unless_told_otherwise(
+    client_class, secured: Secured, tmp_path: Path
+) -> None:
     other = base64.b64encode(create_authority("other").certificate).decode()
     path = write_kubeconfig(tmp_path / "a", secured, {}, **{"certificate-authority-data": other})
-    async with RestClient(await kubeconfig.load(str(path))) as client:
+    async with client_class(await kubeconfig.load(str(path))) as client:
         with pytest.raises(ConnectionFailed, match=r"(?i)certificate"):
             await client.get("/x")
     insecure = {"insecure-skip-tls-verify": True, "certificate-authority-data": None}
     path = write_kubeconfig(tmp_path / "b", secured, {}, **insecure)
-    async with RestClient(await kubeconfig.load(str(path))) as client:
+    async with client_class(await kubeconfig.load(str(path))) as client:
         assert await client.get("/x")
 
 
@@ -313,8 +323,6 @@ async def test_a_pod_uses_its_service_account(
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST")
     with pytest.raises(ConfigurationError, match="this is no Pod"):
         await kubeconfig.load(None)
-    with pytest.raises(ConfigurationError, match="service account"):
-        await kubernetes_asyncio_light.load(None)
 
 
 @pytest.mark.parametrize("server", ["127.0.0.1:{}", "https://127.0.0.1:{}"])
@@ -371,29 +379,3 @@ async def test_the_last_answer_stands_when_the_api_cannot_be_asked(secured: Secu
         assert (await locator.locate()).url == first.url
         with pytest.raises(ConnectionFailed, match="antrea-ca"):
             await ControllerLocator(kube, no_headers).locate()
-
-
-def test_the_light_import_loads_no_models() -> None:
-    script = (
-        "import sys; from client import kubernetes_asyncio_light as k; k.modules();"
-        "assert not any(n.startswith('kubernetes_asyncio.client.models.') for n in sys.modules);"
-        "import kubernetes_asyncio.client as c; assert c.V1Pod and c.ApiClient and c.CoreV1Api"
-    )
-    subprocess.run([sys.executable, "-c", script], check=True, timeout=stretched(60))
-
-
-def test_a_library_with_another_layout_is_imported_normally(tmp_path: Path) -> None:
-    (tmp_path / "kubernetes_asyncio/client").mkdir(parents=True)
-    for name, text in {
-        "__init__": "",
-        "client/__init__": "class NewModel: pass",
-        "client/configuration": "from kubernetes_asyncio import client\nclass Configuration: pass",
-        "client/rest": "",
-        "config": "from kubernetes_asyncio.client import NewModel",
-    }.items():
-        (tmp_path / f"kubernetes_asyncio/{name}.py").write_text(text)
-    script = (
-        "import sys; sys.path.insert(0, sys.argv[1]); from client.kubernetes_asyncio_light import modules;"
-        "assert modules().config.NewModel is modules().configuration.client.NewModel"
-    )
-    subprocess.run([sys.executable, "-c", script, tmp_path], check=True, timeout=stretched(60))
