@@ -21,6 +21,7 @@ from pathlib import Path
 FIRST = "caef2daf7c7e6925833d4181d7d1186275724f60"
 V0_1_0 = "b467740bbf28fdd47b8543bc195c65e2e68e8d69"
 V0_2_0 = "811ed81385233cc869dc64a880ecedfe1cdd632a"
+AFTER_0_2_0 = "b2f236694d95163e2a5fb0c65056bab6d1029adc"  # also reports the version 0.2.0
 CHECKOUT = Path(__file__).resolve().parents[2]
 NOT_INSTALLED = ("benchmarks", "docs", "manual", "tests", "tools")
 NO_HISTORY = "running an old release needs git and a clone with the full history"
