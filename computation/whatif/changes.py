@@ -39,7 +39,8 @@ class Usage(msgspec.Struct, rename="camel"):
 class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
     """A set of connections that a change opens or closes, from each source to each destination.
 
-    ``port_ranges`` is set unless ``protocol`` and ``port`` say it all. ``condition`` narrows it further.
+    If ``port_ranges`` is set, it lists the traffic, and ``protocol`` and ``port`` are one example of it.
+    ``condition`` narrows the set further.
     """
 
     change: str
@@ -62,6 +63,15 @@ class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
             return describing.parse_traffic(self.port_ranges)
         return dimensions.traffic(self.protocol, self.port)
 
+    @property
+    def only_port(self) -> Traffic:
+        """The protocol and destination port, if all of the traffic has the same."""
+        if self.port_ranges and not (
+            self.port and self.traffic <= dimensions.traffic(self.protocol, self.port)
+        ):
+            return Traffic()
+        return Traffic(self.protocol, self.port)
+
     @classmethod
     def of(cls, difference: Difference, reason: str) -> Change:
         return cls(
@@ -80,7 +90,7 @@ class Change(msgspec.Struct, kw_only=True, omit_defaults=True, rename="camel"):
             tuple(name.partition("/")[::2] for name in names) for names in (self.sources, self.destinations)
         )
         versions = tuple(int(family[-1]) for family in self.ip_families)
-        return Difference(self.change, sources, destinations, Traffic(self.protocol, self.port), versions)
+        return Difference(self.change, sources, destinations, self.only_port, versions)
 
 
 def denial(found: Witness, source: str, destination: str, opens: bool, describe: Describe) -> str:

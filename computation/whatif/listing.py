@@ -10,7 +10,15 @@ from typing import Final
 from computation.reachability import describing
 from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS
 from computation.reachability.describing import Part
-from computation.reachability.dimensions import DESTINATION, LABEL, SOURCE
+from computation.reachability.dimensions import (
+    DESTINATION,
+    LABEL,
+    PORT,
+    PROTOCOL,
+    PROTOCOLS,
+    SOURCE,
+    TRANSPORT,
+)
 from computation.reachability.ends import Traffic
 from computation.reachability.matching import possible
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, Member
@@ -65,22 +73,39 @@ class Listing:
                 yield from self._changes(half)
             return
         for part in _parts(effect.connections, role):
-            classes = group.destinations
-            if effect.scope == UNDECLARED_PORTS:
-                classes = sum(1 << each for each in indexes(classes) if part.traffic - self._listening(each))
-            sources, destinations = self._after.members(group.sources), self._after.members(classes)
-            sources = [a for a in sources if any(self._is_pair(a, b, effect) for b in destinations)]
-            destinations = [b for b in destinations if any(self._is_pair(a, b, effect) for a in sources)]
-            if sources:
-                yield self._change(effect, part, sources, destinations)
+            for classes, common in self._destinations(group, part.traffic):
+                sources, destinations = self._after.members(group.sources), self._after.members(classes)
+                sources = [a for a in sources if any(self._is_pair(a, b, effect) for b in destinations)]
+                destinations = [b for b in destinations if any(self._is_pair(a, b, effect) for a in sources)]
+                if sources:
+                    yield self._change(effect, part, common, sources, destinations)
+
+    def _destinations(self, group: Group, traffic: ConnectionSet) -> Iterator[tuple[int, ConnectionSet]]:
+        """Yield the destination classes of each entry, and the traffic that changes for all of them."""
+        if group.effect.scope != UNDECLARED_PORTS:
+            yield group.destinations, traffic
+            return
+        classes, common = 0, traffic
+        for index in indexes(group.destinations):
+            if undeclared := traffic - self._listening(index):
+                if not common & undeclared:  # no port could represent the entry
+                    yield classes, common
+                    classes, common = 0, traffic
+                classes, common = classes | 1 << index, common & undeclared
+        yield classes, common
 
     def _change(
-        self, effect: Effect, part: Part, sources: list[Member], destinations: list[Member]
+        self,
+        effect: Effect,
+        part: Part,
+        common: ConnectionSet,
+        sources: list[Member],
+        destinations: list[Member],
     ) -> Change:
         senders, receivers = self._listed(sources, part), self._listed(destinations, part)
         sender = next(each for each in sources if self._is_pair(each, destinations[0], effect))
-        single = _single_port(part.traffic)
-        protocol, port = single or effect.port
+        # In every release, an entry without a port means all traffic to Pods that declare none.
+        protocol, port = Traffic() if common is ALL and not effect.scope else _representative(common)
         in_both = sum(each.is_known_pod for each in set(sources).intersection(destinations))
         return Change(
             change=_NAMES[effect.opens, effect.certain],
@@ -89,7 +114,7 @@ class Listing:
             destinations=receivers,
             protocol=protocol,
             port=port,
-            port_ranges="" if single else describing.traffic_text(part.traffic),
+            port_ranges="" if _is_single_port(part.traffic) else describing.traffic_text(part.traffic),
             condition=" and ".join(
                 filter(
                     None,
@@ -150,13 +175,22 @@ class Listing:
 
 def order(change: Change) -> tuple[object, ...]:
     ends = change.sources, change.destinations
-    ports = change.protocol or "", change.port or 0, change.port_ranges
+    protocol, port = change.only_port
+    ports = protocol or "", port or 0, change.port_ranges
     return SCOPES.index(change.scope), change.change, ends, ports, change.condition, change.ip_families
 
 
-def _single_port(traffic: ConnectionSet) -> Traffic | None:
-    protocol, _, port = describing.traffic_text(traffic).partition(" ")
-    return Traffic(protocol, int(port)) if port.isdigit() else None
+def _is_single_port(traffic: ConnectionSet) -> bool:
+    return describing.traffic_text(traffic).partition(" ")[2].isdigit()
+
+
+@lru_cache(256)
+def _representative(traffic: ConnectionSet) -> Traffic:
+    """Return one protocol and destination port of a nonempty set. The port is 0 if the protocol has none."""
+    example = describing.example(traffic)
+    box = next(example.boxes())
+    port = box[PORT][0][0] if PORT in box else PORT.first if example & TRANSPORT else 0
+    return Traffic(PROTOCOLS[box[PROTOCOL][0][0]], port)
 
 
 def _machine(member: Member) -> tuple[object, ...]:

@@ -12,6 +12,7 @@ import yaml
 
 from antctl import main
 from tests.e2e.policysets import annotated
+from tests.support.whatif import antrea_policy, pod
 
 CLUSTER = """
 apiVersion: apps/v1
@@ -79,12 +80,13 @@ def test_a_new_policy(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
         "connections": 3,
         "reason": f"office/client is isolated by {TEXT}, and no rule allows it",
     }
+    any_port = {"protocol": "TCP", "port": 80, "portRanges": "any port"}
     others = {"scope": "OtherPeers", "sources": ["0.0.0.0/0", "{}/{}"], "connections": 2}
     assert json.loads(out) == {
         "changes": [
             {**closes, "protocol": "UDP", "port": 9000},
-            {**closes, **others, "portRanges": "any port"},
-            {**closes, "scope": "UndeclaredPorts", "portRanges": "any port"},
+            {**closes, **others, **any_port},
+            {**closes, "scope": "UndeclaredPorts", **any_port},
         ],
         "pods": 4,
     }
@@ -242,3 +244,27 @@ def test_pods_only_accepts_other_changes_and_counts_them(
 def test_an_error_cannot_control_the_terminal(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = asked(folder, capsys, "-f", manifest(folder, {**CLOSED, "metadata": {"name": "a\x1b[2J"}}))
     assert (code, "\x1b" in err, "a\\x1b[2J" in err) == (1, False, True)
+
+
+@pytest.mark.parametrize(
+    "traffic, expected",
+    [
+        ("ports: [{port: 80, endPort: 90}]", [("shop/a shop/b", "TCP", 82)]),
+        ("ports: [{port: 80, endPort: 81}]", [("shop/a", "TCP", 81), ("shop/b", "TCP", 80)]),
+        ("ports: [{protocol: UDP}]", [("shop/a shop/b", "UDP", 1)]),
+        ("protocols: [{icmp: {icmpType: 8}}]", [("shop/a shop/b", "ICMP", 0)]),
+    ],
+)
+def test_entry_for_undeclared_ports_has_an_example_that_no_destination_declares(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], traffic: str, expected: list[tuple[str, str, int]]
+) -> None:
+    (tmp_path / "cluster").write_text(pod("a", "", 80) + pod("b", "", 81))
+    (change := tmp_path / "drop.yaml").write_text(
+        antrea_policy("p", f"ingress: [{{action: Drop, {traffic}}}]")
+    )
+    _, out, _ = asked(tmp_path, capsys, "-f", str(change), "-o", "yaml")
+    entries = [each for each in yaml.safe_load(out)["changes"] if each.get("scope") == "UndeclaredPorts"]
+    assert (
+        sorted((" ".join(each["destinations"]), each["protocol"], each["port"]) for each in entries)
+        == expected
+    )

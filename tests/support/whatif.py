@@ -36,7 +36,7 @@ def deployment(name: str, labels: str, *ports: int, replicas: int = 1) -> str:
 def connections(output: str, scope: str = "") -> set[str]:
     """Return "CHANGE SOURCE DESTINATION PORT" for each pair of one scope in what-if's JSON output."""
     return {
-        f"{each['change']} {source} {destination} {each.get('port', each.get('portRanges'))}".replace(
+        f"{each['change']} {source} {destination} {each.get('portRanges') or each['port']}".replace(
             "shop/", ""
         )
         for each in json.loads(output)["changes"]

@@ -37,7 +37,20 @@ def what_if(*arguments: object) -> list[Manifest]:
     assert status != 1, text
     changes: list[Manifest] = json.loads(output.getvalue())["changes"]
     assert status == (2 if changes else 0)
+    assert all(map(_has_port_within_ranges, changes)), text
     return changes
+
+
+def _has_port_within_ranges(change: Manifest) -> bool:
+    ranges = change.get("portRanges", "")
+    if ranges == "any port" and "scope" not in change:
+        return not change.keys() & {"protocol", "port"}
+    protocol, port = change["protocol"], change["port"]
+    listed = re.findall(rf"{protocol}(?: (\d+)-?(\d*))?", ranges)
+    return bool(port) == (protocol in ("TCP", "UDP", "SCTP")) and (
+        ranges in ("", "any port")
+        or any(not first or int(first) <= port <= int(last or first) for first, last in listed)
+    )
 
 
 def compare(directory: Path, before: Iterable[Manifest], after: Iterable[Manifest]) -> list[Manifest]:
@@ -89,6 +102,7 @@ def traffic_of(change: Manifest, destination: Manifest | None) -> int:
     if change.get("scope") == "UndeclaredPorts" and destination:
         for container in destination["spec"]["containers"] + destination["spec"].get("initContainers", []):
             for port in container.get("ports", ()):
+                assert (change["protocol"], change["port"]) != (port["protocol"], port["containerPort"])
                 found &= ~parse_traffic("{protocol} {containerPort}".format(**port))
     return found
 
