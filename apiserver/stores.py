@@ -24,6 +24,7 @@ from apiserver.watch.broadcast import WatcherGroup, WatcherGroups
 from apiserver.watch.history import Entry, History
 from apiserver.watch.snapshot import Snapshot
 from apiserver.watch.watcher import Marker, Watcher
+from compat.deprecation import warn_renamed
 from runtime.pace import WatchScheduler, in_parts, sorted_in_parts
 
 Key = tuple[str, str]
@@ -283,6 +284,15 @@ class Stores:
         changed = {entry.key: entry for entry in self.history.backwards(version) if entry.resource == name}
         parts = self.sorted_parts(name)
         return _rolled_back(parts, changed) if changed else parts
+
+    def sorted_items(self, name: str) -> list[tuple[Key, Stored]]:
+        warn_renamed("Stores.sorted_items", "Stores.sorted_parts")
+        return [item for part in self.sorted_parts(name) for item in part]
+
+    def items_at(self, name: str, version: int, selection: Selection) -> list[tuple[Key, Stored]]:
+        warn_renamed("Stores.items_at", "Stores.parts_at")
+        parts = self.parts_at(name, version)
+        return [item for part in parts for item in part if selection.wants(item[1].record)]
 
     def check_known(self, version: int) -> None:
         """Raises Expired (410) unless everything after ``version`` is still in the history."""

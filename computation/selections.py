@@ -7,6 +7,7 @@ is relabeled. The match is then recorded on both sides. Long work is deferred to
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
 
 from apis.labels import EVERYTHING, Selector
@@ -116,7 +117,7 @@ class Selections:
 
     # --- label sets ---
 
-    def add_label_set(self, label_set: LabelSet, most: int) -> None:
+    def add_label_set(self, label_set: LabelSet, most: int = sys.maxsize) -> None:
         """Register a new combination of Pod labels, and record which selectors match it.
 
         If that means testing more than ``most`` selectors, leave it unregistered.

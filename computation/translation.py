@@ -21,6 +21,7 @@ import msgspec
 from apis.controlplane import wire
 from apis.kubernetes.networking import NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from apis.labels import EVERYTHING, Selector, SelectorError
+from compat.tuples import field_at
 from computation.reading import ANY_ADDRESS, SelectorCache, Warn, encoded_block, encoded_port, malformed
 
 DIRECTIONS: Final = {"Ingress": "In", "Egress": "Out"}
@@ -36,6 +37,8 @@ class PeerSelectors(msgspec.Struct, frozen=True):
     pods: Selector | None
     namespaces: Selector | None
 
+    __getitem__ = field_at
+
 
 ALL_PODS: Final = PeerSelectors(None, EVERYTHING)
 
@@ -48,6 +51,8 @@ class Rule(msgspec.Struct, frozen=True):
     blocks: tuple[bytes, ...]  # encoded ipBlocks
     services: tuple[bytes, ...]  # encoded; empty: any traffic
     action: str | None
+
+    __getitem__ = field_at
 
 
 class Translation(msgspec.Struct, frozen=True):

@@ -122,7 +122,7 @@ def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
 
 class _Builder:
     def __init__(self, strict: bool, separated: bool, verbatim: bool) -> None:
-        self._scalar = _spelling if verbatim else _scalar
+        self._scalar = _spelling if verbatim else scalar
         self._separated = separated
         self._strict = strict
         self._begin()
@@ -177,7 +177,7 @@ class _Builder:
 
     def _key_text(self, event: yaml.ScalarEvent) -> str:
         """Convert a YAML mapping key to a string as Kubernetes does: 0x10 becomes "16" and yes "true"."""
-        meaning = _scalar(event)
+        meaning = scalar(event)
         if event.implicit[0] and isinstance(meaning, str) and meaning[:1] == _NO_BREAK:
             raise YAMLError(f"{_line(event)} is indented with no-break spaces: use ordinary ones")
         top_level = self._separated and len(self._stack) == 1 and isinstance(meaning, str)
@@ -245,7 +245,8 @@ def _spelling(event: yaml.ScalarEvent) -> Any:
     return event.value
 
 
-def _scalar(event: yaml.ScalarEvent) -> Any:
+def scalar(event: yaml.ScalarEvent) -> Any:
+    """Return the JSON value of a scalar. Raises YAMLError."""
     text: str = event.value
     tag: str | None = event.tag
     if tag in (f"{_TAG}str", "!"):

@@ -32,6 +32,7 @@ from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
 from agent.net.model import IPNetwork, TrafficMode, TunnelUse
 from agent.net.wellknown import TUNNEL_PORTS
+from compat.deprecation import warn_renamed
 from runtime import config, log, periods, tls
 from runtime.config import Defaulted, Inert, Section, check
 from runtime.configkeys import spellings, when_unset
@@ -354,6 +355,26 @@ class Settings:
         """The path of the token that antctl uses on the Node (Antrea: apiserver/loopback-client-token)."""
         return self.run_dir / "apiserver" / "loopback-client-token"
 
+    @property
+    def proxy(self) -> bool:
+        warn_renamed("Settings.proxy", "Settings.config.antrea_proxy.balances")
+        return self.config.antrea_proxy.balances(self.gates)
+
+    @property
+    def egress_exceptions(self) -> list[IPNetwork]:
+        warn_renamed("Settings.egress_exceptions", "Settings.config.egress.exceptions")
+        return self.config.egress.exceptions
+
+    @property
+    def max_egress_ips(self) -> int:
+        warn_renamed("Settings.max_egress_ips", "Settings.config.egress.most_ips")
+        return self.config.egress.most_ips
+
+    @property
+    def node_ports(self) -> range:
+        warn_renamed("Settings.node_ports", "Settings.config.node_port_local.ports")
+        return self.config.node_port_local.ports(self.gates)
+
 
 def load(path: str, heeded: Collection[str] = _ALL_GATES, *, strict: bool = True) -> Settings:
     """Read and validate the file; an empty path means the defaults. Raises ConfigurationError.
@@ -362,7 +383,18 @@ def load(path: str, heeded: Collection[str] = _ALL_GATES, *, strict: bool = True
     unknown keys and feature gates are errors instead of warnings.
     """
     loaded = config.load(path, AgentConfig, strict=strict) if path else config.Loaded(AgentConfig(), [])
-    return _with_environment(_checked(loaded, path or "the defaults", heeded, strict))
+    return checked(loaded, path or "the defaults", heeded, strict=strict)
+
+
+def checked(
+    loaded: config.Loaded[AgentConfig],
+    source: str,
+    heeded: Collection[str] = _ALL_GATES,
+    *,
+    strict: bool = True,
+) -> Settings:
+    """Validate a decoded file, as `load` does. Raises ConfigurationError."""
+    return _with_environment(_checked(loaded, source, heeded, strict))
 
 
 def parse(text: str, source: str) -> Settings:

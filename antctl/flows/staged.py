@@ -40,6 +40,12 @@ class MarkedFlow(FlowSum):
     staged_verdict: str = ""
     staged_policy: str = ""
 
+    def __post_init__(self) -> None:
+        given: object = self.connections
+        if isinstance(given, str):  # the positional arguments of 0.2.0 arrive one field early
+            self.staged_verdict, self.staged_policy = given, self.staged_verdict or self.staged_policy
+        super().__post_init__()
+
 
 class _Mark(NamedTuple):
     verdict: str = ""

@@ -18,6 +18,7 @@ import msgspec
 from apis.controlplane.json import SLICE, to_json, to_json_in_steps
 from apis.controlplane.wire import REMOVED_TAG, metadata_field
 from apis.record import Media
+from compat.tuples import field_at
 
 _NO_LABELS: Mapping[str, str] = {}
 _NO_NODES: frozenset[str] = frozenset()
@@ -37,6 +38,8 @@ class Member(msgspec.Struct, frozen=True, gc=False):
 
     node: str
     encoded: bytes
+
+    __getitem__ = field_at
 
 
 class MemberSource(Protocol):

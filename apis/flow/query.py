@@ -78,6 +78,12 @@ class FlowSum(Flow):
 
     connections: int = 0
 
+    def __post_init__(self) -> None:
+        """Accept the positional arguments of 0.2.0, which has no domain name before ``connections``."""
+        given: object = self.destination_domain_name
+        if isinstance(given, int):
+            self.destination_domain_name, self.connections = "", given
+
 
 class FlowList(msgspec.Struct):
     metadata: VersionMeta  # a watch from this version has the records that came later

@@ -69,10 +69,15 @@ class Rules:
             self._fields[descriptor] = [self._field(each) for each in descriptor.fields]
         return self._fields[descriptor]
 
+    def has(self, rules: frozenset[str], descriptor: Any) -> bool:
+        """Return whether a set of entries names a field."""
+        return any(
+            f"{message}.{descriptor.name}" in rules for message in (descriptor.containing_type.name, "*")
+        )
+
     def _field(self, descriptor: Any) -> _Field:
         name, message = descriptor.name, descriptor.message_type
         full_name = f"{descriptor.containing_type.name}.{name}"
-        names = {full_name, f"*.{name}"}
         return _Field(
             name=name,
             key=self.names.get(full_name, name),
@@ -82,9 +87,9 @@ class Rules:
             is_map=message is not None and message.GetOptions().map_entry,
             is_bytes=descriptor.type == FieldDescriptor.TYPE_BYTES,
             is_bool=descriptor.type == FieldDescriptor.TYPE_BOOL,
-            is_pointer=bool(names & self.pointers),
-            always=bool(names & self.always),
-            inlined=bool(names & self.inlined),
+            is_pointer=self.has(self.pointers, descriptor),
+            always=self.has(self.always, descriptor),
+            inlined=self.has(self.inlined, descriptor),
         )
 
 

@@ -9,6 +9,7 @@ import msgspec
 
 from apis.record import Media, Record
 from apiserver.resources import Object, ResourceInfo
+from compat.tuples import field_at
 
 
 class Stored(msgspec.Struct, frozen=True):
@@ -16,6 +17,8 @@ class Stored(msgspec.Struct, frozen=True):
 
     record: Record
     version: int
+
+    __getitem__ = field_at
 
 
 def view_of(record: Record, node: str) -> str | None:

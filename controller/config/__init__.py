@@ -152,15 +152,18 @@ class GatedFeature(Protocol):
     built: ClassVar[bool]
 
 
-def load(path: str, features: Iterable[type[GatedFeature]], *, strict: bool = False) -> Settings:
+def load(
+    path: str, features: Iterable[type[GatedFeature]] | None = None, *, strict: bool = False
+) -> Settings:
     """Read and check the file; an empty path means the defaults. Raises ConfigurationError.
 
-    ``strict``: unknown keys and feature gates are errors instead of warnings.
+    ``strict``: unknown keys and feature gates are errors instead of warnings. Without ``features``, every
+    gate counts as implemented.
     """
     if not path:
         return Settings(ControllerConfig(), FeatureGates("C"), (), "the defaults")
     loaded = config.load(path, ControllerConfig, strict=strict)
-    settings = _checked(loaded, path, *effective(features), strict=strict)
+    settings = check(loaded, path, features, strict=strict)
     settings.config.egress_aws.check_installed(path)
     return settings
 
@@ -171,16 +174,18 @@ def parse(text: str, source: str) -> Settings:
     Unknown keys and feature gates are reported in ``notes``.
     """
     loaded = config.parse(text, ControllerConfig, source, strict=False)
-    return _checked(loaded, source, set(GATES), set(), strict=False)
+    return check(loaded, source, strict=False)
 
 
-def _checked(
+def check(
     loaded: config.Loaded[ControllerConfig],
     source: str,
-    implemented: set[str],
-    admitting: set[str],
-    strict: bool,
+    features: Iterable[type[GatedFeature]] | None = None,
+    *,
+    strict: bool = True,
 ) -> Settings:
+    """Validate a decoded file; see `load` for the arguments. Raises ConfigurationError."""
+    implemented, admitting = (set(GATES), set[str]()) if features is None else effective(features)
     value = loaded.value
     config.check(1 <= value.api_port <= 65535, "apiPort", source, value.api_port, "a port is 1 to 65535")
     for key, count in (

@@ -28,6 +28,7 @@ from client.events import Subject, event
 from client.informer import Informer
 from client.resources import EGRESSES
 from client.rest import RestClient
+from compat.deprecation import renamed_argument
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
@@ -141,6 +142,7 @@ class _Refusal:
 class Reporter:
     """Writes the latest desired Egress statuses, with retries. Start it with ``run``."""
 
+    @renamed_argument("hears_most", "sees_majority")
     def __init__(
         self,
         client: RestClient,
