@@ -112,7 +112,7 @@ RUN_ELSEWHERE = {
     "tests.cluster.migration.upstream_agent": "tests/cluster/migration/upstream.py",
     "tests.cluster.policyapi": "tests/cluster/test_runners.py",
     "tests.cluster.prepare": "tools/setup",
-    "tests.compat.names": "tests/compat/test_released_names.py",
+    "tests.compat.output.record": "tests/compat/output/test_keys.py",
     "tests.kernel.kernel": "tools/setup",
     "tests.kubernetes.binaries": "tools/setup",
     "tests.support.durations": "tests/tools/test_parts.py",
