@@ -153,6 +153,7 @@ generate: setup
 	$(PY) -m deploy.helm.generate
 	$(PY) -m tests.combinations.page
 	$(PY) -m manual.reference
+	$(PY) -m manual.imagetags
 
 # Locks the image's Python packages at the versions of tools/constraints.txt, with the hashes for all architectures.
 lock: setup

@@ -128,8 +128,7 @@ def build(checkout: Path, output: Path) -> None:
     """Replace ``output`` with the site. Raises SiteError or OSError, and then leaves ``output`` as it was."""
     sources = Sources(checkout)
     config = yaml.safe_load((HERE / "site.yaml").read_text())
-    version = "(development)" if b"## Unreleased" in (ROOT / "CHANGELOG.md").read_bytes() else VERSION
-    config |= {"site_name": f"antrea-py {version}", "nav": sources.navigation()}
+    config |= {"site_name": f"antrea-py {VERSION}", "nav": sources.navigation()}
     project = output.with_suffix(".partial")
     shutil.rmtree(project, ignore_errors=True)  # from a build that was killed
     try:

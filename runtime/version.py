@@ -5,7 +5,8 @@ from __future__ import annotations
 import platform
 import sys
 
-VERSION = "0.2.0"  # the wheel and the Helm charts take their version from here
+# X.Y.Z, or X.Y.Z.devN before that release. After a change, run `make generate` for the charts and the manual.
+VERSION = "0.3.0.dev0"
 UPSTREAM = (2, 7)  # the Antrea release that this one is compatible with
 
 FULL = f"v{UPSTREAM[0]}.{UPSTREAM[1]}.0+antrea-py.{VERSION}"

@@ -2,7 +2,7 @@
 name: Release
 
 on:
-  push: {tags: ["v*"]}
+  push: {tags: ["v*", "!v*.dev*"]}
 
 permissions: {}
 

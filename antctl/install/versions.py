@@ -26,7 +26,7 @@ def installed(kube: Kube, existing: Existing) -> str:
 
 def check_installed(version: str, *, names_image: bool) -> None:
     found = f"the cluster runs antrea-py {version}, and this is antctl {VERSION}"
-    if _release(version) > _release(VERSION):
+    if _sort_key(version) > _sort_key(VERSION):
         raise CommandError(f"{found}. Use antctl {version}, or downgrade with --image IMAGE {_FLAG}.")
     if version not in ("", VERSION) and not names_image:
         raise CommandError(f"{found}. Use antctl {version}, upgrade with --image IMAGE, or add {_FLAG}.")
@@ -42,5 +42,7 @@ def check_image(image: str, reports: Mapping[str, Object]) -> None:
             )
 
 
-def _release(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d{1,9}", version)[:3]]
+def _sort_key(version: str) -> tuple[list[int], bool, list[int]]:
+    """X.Y.Z.devN precedes X.Y.Z."""
+    numbers = [int(number) for number in re.findall(r"\d{1,9}", version)]
+    return numbers[:3], ".dev" not in version, numbers[3:]

@@ -25,6 +25,7 @@ from runtime.version import VERSION
 
 CHARTS = Path(__file__).parent
 DEPLOY = CHARTS.parent
+CHART_VERSION = VERSION.replace(".dev", "-dev.")  # Helm requires a semantic version
 NOTICE = "Written by `make generate`; do not edit."
 
 AGENT, CONTROLLER = "antrea-agent.conf", "antrea-controller.conf"
@@ -171,7 +172,7 @@ def outdated() -> dict[Path, str]:
         text = multicluster.substitute(multicluster.template(role), role)
         wanted[DEPLOY / "multicluster" / role / "objects.yaml"] = f"# {NOTICE} See ../templates.\n{text}"
     for path in CHARTS.glob("*/Chart.yaml"):
-        wanted[path] = values.with_defaults(path.read_text(), {"version": VERSION})
+        wanted[path] = values.with_defaults(path.read_text(), {"version": CHART_VERSION})
     return {path: text for path, text in wanted.items() if not path.exists() or path.read_text() != text}
 
 

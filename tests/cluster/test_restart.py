@@ -16,7 +16,7 @@ from tests.cluster.cluster import Cluster
 from tests.cluster.installation import MANIFESTS, follow
 from tests.deploy import helm
 from tests.deploy.helm import UPGRADE
-from tests.deploy.image import ROOT
+from tests.deploy.image import NAME, ROOT
 from tests.e2e import echo
 from tests.support.waiting import wait_until
 
@@ -40,7 +40,9 @@ def addresses(cluster: Cluster) -> Iterator[dict[str, str]]:
     """Of the server and its Service."""
     cluster.kubectl("create", "namespace", "talk")
     cluster.kubectl("-n", "talk", "create", "configmap", "echo", f"--from-file={echo.__file__}")
-    cluster.kubectl("apply", "-f", MANIFESTS / "talk.yaml")
+    cluster.kubectl(
+        "apply", "-f", "-", input=(MANIFESTS / "talk.yaml").read_text().replace("ANTREA_IMAGE", NAME)
+    )
     cluster.kubectl("-n", "talk", "wait", "--for=condition=Ready", "--timeout=300s", "pods", "--all")
     yield {
         "pod": cluster.kubectl("-n", "talk", "get", "pod", "server", "-o", "jsonpath={.status.podIP}"),

@@ -149,7 +149,7 @@ def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster
     """The upgrade above has set PROTECTION_SETTINGS."""
     peer, node = cluster.nodes
     kubectl = functools.partial(cluster.kubectl, "-n", "protected")
-    manifest = MANIFESTS / "protected.yaml"
+    manifest = (MANIFESTS / "protected.yaml").read_text().replace("ANTREA_IMAGE", NAME)
 
     def kubelet_refuses_peer() -> bool:
         curl = ("curl", "-skm60", "--noproxy", "*", f"https://{node.address}:10250")
@@ -161,7 +161,7 @@ def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster
         assert "Another process has changed the nftables table" not in log
 
     assert not kubelet_refuses_peer()
-    cluster.kubectl("apply", "-f", manifest)
+    cluster.kubectl("apply", "-f", "-", input=manifest)
     try:
         kubectl("wait", "--for=condition=Ready", "--timeout=300s", "pods", "--all")
         policies = ("annp/hostname-only", "acnp/no-kubelet-from-node-1")
@@ -187,7 +187,7 @@ def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster
             assert get("/passwd") == ["reset", "reset"]
             assert_agents_recognize_their_own_writes()
     finally:
-        cluster.kubectl("delete", "-f", manifest)
+        cluster.kubectl("delete", "-f", "-", input=manifest)
 
 
 def test_a_stateful_set_with_a_pool_and_pods_with_two_interfaces(cluster: Cluster) -> None:

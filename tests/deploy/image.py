@@ -17,10 +17,12 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from runtime.version import VERSION
+
 ROOT = Path(__file__).parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "antrea-py", "container-image")
 UNPACKED = CACHE / "root"
-NAME = "registry.example/antrea-py:0.2.0"
+NAME = f"registry.example/antrea-py:{VERSION}"
 BASE = "localhost/debian:13"
 # Older versions of mmdebstrap do not know that this release has security updates.
 SOURCES = (

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from deploy.helm.generate import CHART_VERSION
 from runtime.version import VERSION
 from tests.deploy import helm
 from tests.deploy.image import ROOT
@@ -62,8 +63,8 @@ def test_the_released_files_use_the_released_image_and_manual(tmp_path: Path) ->
     assert done.returncode == 0, done.stderr
     assert (dist / f"antrea_py-{VERSION}-py3-none-any.whl").exists()
     alerts = "--set=crds.install=false,monitoring.alerts.enable=true"
-    chart = helm.run("template", "-n", "kube-system", dist / f"antrea-{VERSION}.tgz", alerts)
-    aggregator = helm.run("template", "-n", "flow-aggregator", dist / f"flow-aggregator-{VERSION}.tgz")
+    chart = helm.run("template", "-n", "kube-system", dist / f"antrea-{CHART_VERSION}.tgz", alerts)
+    aggregator = helm.run("template", "-n", "flow-aggregator", dist / f"flow-aggregator-{CHART_VERSION}.tgz")
     for text in (chart, aggregator, (dist / "antrea.yaml").read_text()):
         assert set(re.findall(r" image: (\S+)", text)) == {f"registry.example:5000/team/antrea-py:{VERSION}"}
     manual = f"https://git.example/team/antrea-py/blob/v{VERSION}/docs/operations/alerts.md"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from manual import imagetags
 from manual.links import target
 from tests.docs.pages import DOCS, PAGES, ROOT, anchor, blocks, headings, links
 from tests.support import release
@@ -27,6 +28,10 @@ def test_links_and_anchors_exist(page: str) -> None:
 @pytest.mark.parametrize("page", PAGES)
 def test_code_is_fenced_and_names_its_language(page: str) -> None:
     assert [block.text for block in blocks(page) if not block.language] == []
+
+
+def test_image_tags_in_examples_are_this_version() -> None:
+    assert list(imagetags.outdated()) == [], "run `make generate`"
 
 
 def test_the_tests_that_the_threat_model_cites_exist() -> None:
@@ -65,7 +70,11 @@ def printed_links(root: Path) -> set[tuple[str, str]]:
     return set(re.findall(r"(?<!/)docs/([\w/-]+\.md)#?([\w-]*)", " ".join(texts)))
 
 
-@pytest.mark.parametrize("commit", [release.V0_1_0, release.V0_2_0, None], ids=["0.1.0", "0.2.0", "checkout"])
+@pytest.mark.parametrize(
+    "commit",
+    [release.V0_1_0, release.V0_2_0, release.AFTER_0_2_0, None],
+    ids=["0.1.0", "0.2.0", "after-0.2.0", "checkout"],
+)
 def test_links_in_messages_and_alerts_lead_to_a_page(commit) -> None:
     if commit and (reason := release.why_not(commit)):
         pytest.skip(reason)

@@ -11,7 +11,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: web
-      image: registry.example/antrea-py:0.2.0
+      image: ANTREA_IMAGE
       command: [python3, -m, http.server, --protocol=HTTP/1.1, --directory=/etc, "8080"]
       readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
 ---
@@ -22,7 +22,7 @@ spec:
   nodeName: node-2
   terminationGracePeriodSeconds: 1
   containers:
-    - {name: client, image: "registry.example/antrea-py:0.2.0", command: [sleep, infinity]}
+    - {name: client, image: ANTREA_IMAGE, command: [sleep, infinity]}
 ---
 apiVersion: crd.antrea.io/v1beta1
 kind: NetworkPolicy

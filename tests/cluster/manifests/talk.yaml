@@ -7,7 +7,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: echo
-      image: registry.example/antrea-py:0.2.0
+      image: ANTREA_IMAGE
       command: [python3, /echo/echo.py, serve, "9000"]
       volumeMounts: [{name: echo, mountPath: /echo}]
   volumes: [{name: echo, configMap: {name: echo}}]
@@ -20,7 +20,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: echo
-      image: registry.example/antrea-py:0.2.0
+      image: ANTREA_IMAGE
       command: [python3, /echo/echo.py, serve, "9000"]
       volumeMounts: [{name: echo, mountPath: /echo}]
   volumes: [{name: echo, configMap: {name: echo}}]
@@ -33,7 +33,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: echo
-      image: registry.example/antrea-py:0.2.0
+      image: ANTREA_IMAGE
       command: [python3, /echo/echo.py, serve, "9000"]
       volumeMounts: [{name: echo, mountPath: /echo}]
   volumes: [{name: echo, configMap: {name: echo}}]
