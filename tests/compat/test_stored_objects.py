@@ -1,4 +1,4 @@
-"""The current code continues from the Kubernetes objects that 0.2.0 stored."""
+"""The current code continues from the Kubernetes objects that 0.2.0 and later releases stored."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from antctl.install import existing, plan
 from antctl.install.settings import FILES, Settings
 from antctl.kube.client import AGENT, CONFIG, CONTROLLER, containers, path_of
 from antctl.multicluster import manifests
+from apis.antrea import pathmtu
+from apis.antrea.egresses import Egress
 from apis.antrea.ippools import Allocations, IPPool
 from apis.multicluster import details
 from apis.multicluster.names import LEADER_NAMESPACE
@@ -30,10 +32,11 @@ from tests.support.release import CHECKOUT
 from tests.support.waiting import eventually
 
 RECORDED = CHECKOUT / "tests/data/state-0.2.0"
+OBJECTS = [RECORDED / "objects.yaml", CHECKOUT / "tests/data/state-after-0.2.0/objects.yaml"]
 
 
 def stored(kind: str) -> dict[str, dict]:
-    documents = apply.read([RECORDED / "objects.yaml"])
+    documents = apply.read(OBJECTS)
     return {each["metadata"]["name"]: each for each in documents if each["kind"] == kind}
 
 
@@ -51,6 +54,24 @@ def test_stored_clusterset_annotations_name_gateways_and_peers() -> None:
     assert (cluster.pod_cidrs, cluster.gateways[0].gateway_ip) == (("10.11.0.0/16",), "172.22.0.1")
     report = details.gateway_report(stored("Gateway")["node-1"]["metadata"]["annotations"])
     assert [(peer.cluster_id, peer.reachable) for peer in report.peers] == [("cluster-2", True)]
+
+
+def test_stored_egress_keeps_its_lists_and_the_node_of_each_address() -> None:
+    document = stored("Egress")["zones"]
+    egress = msgspec.convert(document, Egress)
+    assert msgspec.json.decode(msgspec.json.encode(egress.spec)) == document["spec"]
+    assert [egress.status.assignment(ip).egress_node for ip in egress.status.allocated_ips] == [
+        "node-1",
+        "node-2",
+    ]
+
+
+def test_stored_path_mtu_report_opens_whole() -> None:
+    text = stored("AntreaAgentInfo")["node-1"]["metadata"]["annotations"][pathmtu.ANNOTATION]
+    paths = (pathmtu.NodePath("node-2", 4, 1550),)
+    assert msgspec.json.decode(text, type=pathmtu.Report) == pathmtu.Report(
+        "v2.7.0+antrea-py.0.2.0", 1550, paths
+    )
 
 
 def test_installer_keeps_stored_settings_and_edits_when_it_upgrades(tmp_path: Path) -> None:
@@ -94,13 +115,15 @@ async def client(tmp_path: Path):
 @pytest.mark.daemons
 async def test_crds_keep_stored_objects_whole_and_leader_derives_the_same_imports(client) -> None:
     applier = apply.Applier(client)
-    for document in apply.read([RECORDED / "objects.yaml"]):
+    for number, document in enumerate(apply.read(OBJECTS)):
         metadata = document["metadata"]
         for key in ("uid", "resourceVersion", "ownerReferences"):
             metadata.pop(key, None)
         if document["kind"] == "MemberClusterAnnounce":  # the leader removes a member without a heartbeat
             metadata["annotations"]["touch-ts"] = stamp()
         path, _ = await applier.path(document)
+        if document["kind"] == "AntreaAgentInfo":  # each release has recorded one for node-1
+            metadata["name"] += f"-{number}"
         kept = decode(await client.create(path, document))
         if kept.get("status") != document.get("status"):
             status = {"status": document["status"]}

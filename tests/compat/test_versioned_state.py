@@ -13,7 +13,9 @@ from msgspec import msgpack
 
 from agent.datapath.pipeline import snapshot_file
 from agent.features.egress.handover.copies import Copies
+from agent.features.egress.marks import AddressNumbers
 from agent.features.egress.memberlist.known import KnownMembers
+from agent.features.flowexport.checkpoint import CheckpointFile
 from agent.features.multicluster import saved
 from agent.features.secondarynetwork.store import Store
 from agent.features.statistics.totals import FILE, Totals
@@ -38,6 +40,14 @@ print(*sorted(KnownMembers(directory / "memberlist").load()), len(Totals(directo
 print(len(SnapshotFile(directory).load()), saved.load(directory / saved.FILE).peers[0].cluster_id)
 copies = Copies(directory / "egress-connections").take(socket.inet_aton("172.31.0.100"))
 print(*(each.egress_port for each in copies))
+"""
+READER_AFTER_0_2_0 = """
+import pathlib, sys
+from agent.features.egress.marks import AddressNumbers
+from agent.features.flowexport.checkpoint import CheckpointFile
+directory = pathlib.Path(sys.argv[1])
+print(dict(AddressNumbers(directory / "egress-numbers").items()))
+print(CheckpointFile(directory, "flowCollectorAddr").load().waiting)
 """
 EGRESS_IP = socket.inet_aton("172.31.0.100")
 
@@ -112,8 +122,10 @@ def test_members_statistics_gateways_and_interfaces_stored_by_0_2_0_are_restored
     ]
 
 
-@pytest.mark.skipif(release.why_not(release.V0_2_0) is not None, reason=release.NO_HISTORY)
-async def test_0_2_0_reads_the_current_files(run_dir_0_2_0, tmp_path):
+@pytest.mark.parametrize("commit", [release.V0_2_0, release.AFTER_0_2_0], ids=["0.2.0", "after-0.2.0"])
+async def test_0_2_0_reads_the_current_files(run_dir_0_2_0, tmp_path, commit):
+    if reason := release.why_not(commit):
+        pytest.skip(reason)
     directory = run_dir_0_2_0
     rewrite(directory)
     snapshot, copies = snapshot_file.SnapshotFile(directory), Copies(directory / "egress-connections")
@@ -121,6 +133,46 @@ async def test_0_2_0_reads_the_current_files(run_dir_0_2_0, tmp_path):
     copies.put(EGRESS_IP, copies.take(EGRESS_IP))
     await copies.save()
     saved.save(directory / saved.FILE, saved.load(directory / saved.FILE))
-    released = release.Installation(tmp_path / "installation", release.source(release.V0_2_0))
+    released = release.Installation(tmp_path / "installation", release.source(commit))
     output = released.run("python", "-I", "-c", READER_0_2_0, str(directory))
     assert output.splitlines() == ["node-1 node-2 1", "1 cluster-2", "48682 34068"]
+
+
+@pytest.fixture
+def run_dir_after_0_2_0(tmp_path):
+    """The files of b2f23669, with the current boot ID and time, because a checkpoint expires."""
+    directory = Path(shutil.copytree(release.CHECKOUT / "tests/data/state-after-0.2.0/run", tmp_path / "run"))
+    path = directory / "flow-export/flowCollectorAddr"
+    document = msgpack.decode(path.read_bytes()) | {"boot": snapshot_file.BOOT_ID.read_text()}
+    document["checkpoint"]["polled"] = time.monotonic()
+    path.write_bytes(msgpack.encode(document))
+    return directory
+
+
+def test_files_and_fields_added_after_0_2_0_are_restored(run_dir_after_0_2_0):
+    directory = run_dir_after_0_2_0
+    numbers = AddressNumbers(directory / "egress-numbers")
+    assert dict(numbers.items()) == {"zones/172.31.0.160": 532, "zones/172.31.0.170": 1822}
+    waiting = CheckpointFile(directory, "flowCollectorAddr").load().waiting
+    assert {key[2]: counts for key, (_, counts) in waiting.items()} == dict.fromkeys(
+        (12013, 12014), (69, 3860, 36, 2152)
+    )
+    topology = saved.load(directory / saved.FILE)
+    assert list(map(str, topology.guarded_ranges(*topology.peers))) == ["10.11.0.0/16", "10.97.0.0/16"]
+    store = Store(directory / "secondary-network")
+    store.load()
+    assert [len(each.warnings) for each in store] == [1]
+
+
+@pytest.mark.skipif(release.why_not(release.AFTER_0_2_0) is not None, reason=release.NO_HISTORY)
+def test_last_release_reads_the_current_egress_numbers_and_checkpoint(run_dir_after_0_2_0, tmp_path):
+    directory = run_dir_after_0_2_0
+    numbers = AddressNumbers(directory / "egress-numbers")
+    file = CheckpointFile(directory, "flowCollectorAddr")
+    numbers.get_or_zero("zones/172.31.0.180")
+    numbers.save()
+    numbers.close()
+    file.save(checkpoint := file.load())
+    released = release.Installation(tmp_path / "installation", release.source(release.AFTER_0_2_0))
+    output = released.run("python", "-I", "-c", READER_AFTER_0_2_0, str(directory))
+    assert output.splitlines() == [str(dict(numbers.items())), str(checkpoint.waiting)]

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
 
 from agent.container.migration import cniconfig
 from agent.core.cni.runtimecheck import configurations
+from tests.support.release import CHECKOUT
 
 BRIDGE = {"cniVersion": "0.3.1", "name": "old", "type": "bridge"}
 
@@ -69,3 +71,11 @@ def test_other_configurations_come_back_unless_their_plugin_has_rewritten_them(d
         "after",
         "before",
     ]
+
+
+def test_configurations_that_the_last_release_changed_are_restored(directory: Path) -> None:
+    shutil.copytree(CHECKOUT / "tests/data/state-after-0.2.0/net.d", directory, dirs_exist_ok=True)
+    assert refuse(directory)["plugins"] == [{"type": "portmap"}, {"type": "flannel"}]
+    cniconfig.restore_others(directory.parents[2])
+    cniconfig.remove_override(directory.parents[2])
+    assert [path.name for path in directory.iterdir()] == ["10-flannel.conflist"]

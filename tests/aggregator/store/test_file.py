@@ -25,7 +25,7 @@ from apis.flow.record import Flow
 from tests.aggregator.store.shop import HTTP, NASTY, NOW, flow, put
 from tests.support.smalldisk import small_disk
 
-RELEASED = Path(__file__).parents[2] / "data" / "state-0.1.0"
+DATA = Path(__file__).parents[2] / "data"
 
 
 def store_in(folder: Path, clock: Any = lambda: NOW, **settings: Any) -> FlowStore:
@@ -152,11 +152,12 @@ async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path
     assert await ports(store) == [1]
 
 
-async def test_the_store_of_release_0_1_0_opens_whole(tmp_path: Path) -> None:
+@pytest.mark.parametrize("state", ["state-0.1.0", "state-after-0.2.0"])
+async def test_released_store_opens_whole(tmp_path: Path, state: str) -> None:
     store = store_in(tmp_path, clock=lambda: 0)
-    store.path.write_bytes(gzip.decompress((RELEASED / "flows.duckdb.gz").read_bytes()))
+    store.path.write_bytes(gzip.decompress((DATA / state / "flows.duckdb.gz").read_bytes()))
     rows = (await store.ask(FlowQuery())).rows
-    expected = msgspec.json.decode((RELEASED / "flows.json").read_bytes())
+    expected = msgspec.json.decode((DATA / state / "flows.json").read_bytes())
     assert [msgspec.to_builtins(each) for _, each in rows] == expected != []
 
 
