@@ -116,7 +116,9 @@ def prepare(
     With ``replacing``, another network plugin may be installed, and that function checks the Nodes' reports.
     """
     if not options.allow_version_mismatch:
-        versions.check_installed(versions.installed(kube, current), names_image=bool(options.image))
+        versions.check_installed(
+            versions.installed(kube, current), names_image=bool(options.image), has_flag=not replacing
+        )
     image, hosts = _image(options, current), _hosts(options, current)
     if not hosts.platform_is_set:
         hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
@@ -252,7 +254,7 @@ def _check_and_choose(
 
     reports, inspected = inspect(), settings.data()
     if not options.allow_version_mismatch:
-        versions.check_image(image, reports)
+        versions.check_image(image, reports, has_flag=not replacing)
     if replacing:
         replacing(reports)
     if becomes_primary:

@@ -24,21 +24,25 @@ def installed(kube: Kube, existing: Existing) -> str:
     return recorded or str(kube.get(CONTROLLER_INFO).get("version", "")).partition("+antrea-py.")[2]
 
 
-def check_installed(version: str, *, names_image: bool) -> None:
+def check_installed(version: str, *, names_image: bool, has_flag: bool = True) -> None:
+    """``has_flag`` says whether the command accepts --allow-version-mismatch."""
     found = f"the cluster runs antrea-py {version}, and this is antctl {VERSION}"
     if _sort_key(version) > _sort_key(VERSION):
-        raise CommandError(f"{found}. Use antctl {version}, or downgrade with --image IMAGE {_FLAG}.")
+        other = f", or downgrade with --image IMAGE {_FLAG}" if has_flag else ""
+        raise CommandError(f"{found}. Use antctl {version}{other}.")
     if version not in ("", VERSION) and not names_image:
-        raise CommandError(f"{found}. Use antctl {version}, upgrade with --image IMAGE, or add {_FLAG}.")
+        other = f"upgrade with --image IMAGE, or add {_FLAG}" if has_flag else "or upgrade with --image IMAGE"
+        raise CommandError(f"{found}. Use antctl {version}, {other}.")
 
 
-def check_image(image: str, reports: Mapping[str, Object]) -> None:
+def check_image(image: str, reports: Mapping[str, Object], *, has_flag: bool = True) -> None:
     for node, report in reports.items():
         if (version := report.get("version")) != VERSION:
             found = f"antrea-py {version}" if version else "an earlier build of antrea-py"
+            other = f", or add {_FLAG}" if has_flag else ""
             raise CommandError(
                 f"the image {image} on {node} has {found}, and this is antctl {VERSION}. "
-                f"Nothing was changed. Use an image and an antctl of the same version, or add {_FLAG}."
+                f"Nothing was changed. Use an image and an antctl of the same version{other}."
             )
 
 

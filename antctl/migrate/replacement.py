@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from antctl.install import installer, preflight
+from antctl.install import installer, preflight, versions
 from antctl.install.installer import Prepared
 from antctl.install.uninstaller import TRANSIENT, Uninstaller
 from antctl.kube.client import AGENT, Object, abbreviate, name_of, path_of
@@ -24,6 +24,8 @@ class Replacement(Method):
     def describe(self, plan: Plan, nodes: Sequence[str]) -> None:
         if not self.record.installed:
             plan.steps.append("Install antrea-py's controller.")
+        elif self.options.image in ("", self.record.image):
+            self._describe_installed_image(plan)
         settings = self.planned_settings()
         if settings.chained:
             plan.obstacles.append("networkPolicyOnly keeps the installed plugin: use antctl install instead.")
@@ -49,6 +51,19 @@ class Replacement(Method):
                 f"These DaemonSets can write CNI configurations, and keep running: "
                 f"{', '.join(map(objects.qualified, others))}. If one is the plugin, name it with "
                 "--daemon-set."
+            )
+
+    def _describe_installed_image(self, plan: Plan) -> None:
+        """The steps on Nodes come from the installed image, which an earlier antctl may have chosen."""
+        if versions.installed(self.kube, self.installed()) != "0.2.0":
+            return
+        found, remedy = "The installed image has antrea-py 0.2.0", "Upgrade it with --image IMAGE."
+        if self.record.devices:
+            plan.obstacles.append(f"{found}, which does not support --device. {remedy}")
+        else:
+            plan.notes.append(
+                f"{found}, which also deletes the hosts' own addresses and routes in the Pod CIDRs, and "
+                f"does not undo a step that disconnects a Node. {remedy}"
             )
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:

@@ -1,8 +1,18 @@
-"""Create the Nodes and DaemonSets from which antctl migrate makes its plan."""
+"""Create the Nodes and DaemonSets from which antctl migrate makes its plan, and stand in for kubelets."""
 
 from __future__ import annotations
 
+import json
+
+import pytest
+
+from antctl.health import components
+from antctl.install import installer
 from antctl.kube.client import Kube
+from antctl.kube.pods import NodeCommand, NodeResults
+from antctl.migrate import daemonsets, objects
+from antctl.migrate.method import Method
+from antctl.migrate.upstream import Upstream
 
 FLANNEL = {"flannel.alpha.coreos.com/backend-type": "vxlan"}
 
@@ -24,3 +34,33 @@ def add_daemon_set(kube: Kube, name: str) -> None:
         "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
     }
     kube.create("/apis/apps/v1/namespaces/kube-system/daemonsets", {"metadata": {"name": name}, "spec": spec})
+
+
+def simulate_kubelets(monkeypatch: pytest.MonkeyPatch) -> list[NodeCommand]:
+    """Treat workloads as ready and Nodes' commands as successful. The returned list collects the commands.
+
+    An image reports its tag as its version.
+    """
+    commands = []
+
+    def run(command, kube, nodes, timeout):
+        commands.append(command)
+        report = {"kernelDatapath": True, "servicesWork": True, "otherPlugins": {"10-old.conflist": "ptp"}}
+        report |= {"version": command.image.rpartition(":")[2], "confDir": "/etc/cni/net.d"}
+        output = json.dumps(report) if command.command[0] == "inspect_node" else ""
+        return NodeResults(dict.fromkeys(nodes, output))
+
+    monkeypatch.setattr(NodeCommand, "run", run)
+    monkeypatch.setattr(installer, "POLICY_TIMEOUT", 0)
+    monkeypatch.setattr(
+        daemonsets, "write_without_restart", lambda kube, obj, _: objects.restore(kube, objects.portable(obj))
+    )
+    monkeypatch.setattr(components, "controllers", lambda _: components.Component("ready", []))
+    for owner, wait in (
+        (daemonsets, "wait_until_ready"),
+        (Method, "require_health"),
+        (Method, "_require_healthy_agents"),
+        (Upstream, "_wait_for_upstream"),
+    ):
+        monkeypatch.setattr(owner, wait, lambda *_: None)
+    return commands
