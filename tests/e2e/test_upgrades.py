@@ -16,7 +16,8 @@ from lab import apply
 from lab.handle import Lab
 from lab.pods import pod
 from tests.docs.pages import code
-from tests.e2e.egress_lists import ListedEgress
+from tests.e2e.egress_lists import ListedEgress, exchange
+from tests.e2e.handover import TCP
 from tests.e2e.test_restarts import kill_and_wait
 from tests.e2e.upgrades import AGENT, CONTROLLER, Cluster, released_cluster
 from tests.support import release
@@ -72,6 +73,16 @@ def assert_old_agent_ignores_new_egress_fields(lab: Lab) -> None:
     assert lab.process(f"node-2/{AGENT}")["pid"] == pid
 
 
+def connect_through_both_addresses(egress: ListedEgress) -> list:
+    """Return TCP connections, because idle UDP ones would expire during the upgrade."""
+    egress.prepare()
+    egress.add(egress.name, **egress.lists("ab"), strictEnforcement=True)
+    egress.wait_until_seen_as("ab", "ab")
+    pairs = [(client, server) for client, server in egress.connections() if server.type == TCP]
+    assert {server.getpeername()[0] for _, server in pairs} == set(egress.addresses)
+    return pairs
+
+
 @needs(release.FIRST)
 async def test_upgrade_from_first_release_with_controller_first_keeps_traffic(tmp_path: Path) -> None:
     async with released_cluster(tmp_path / "installation") as cluster:
@@ -88,7 +99,6 @@ async def test_upgrade_from_0_1_0_with_agents_first_keeps_traffic_and_flows(tmp_
         await there_and_back(cluster, AGENT, CONTROLLER)
 
 
-@pytest.mark.core
 @needs(release.V0_2_0)
 async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_pools(tmp_path: Path) -> None:
     options = ["--flows", "--feature-gates=SecondaryNetwork=true,AntreaIPAM=true"]
@@ -109,3 +119,18 @@ async def test_upgrade_from_0_2_0_with_controller_first_keeps_traffic_flows_and_
         assert await allocations() == [allocation]
         await cluster.upgrade_first_node()
         await asyncio.to_thread(assert_old_agent_ignores_new_egress_fields, cluster.lab)
+
+
+@pytest.mark.core
+@needs(release.AFTER_0_2_0)
+async def test_upgrade_from_last_release_keeps_traffic_flows_and_egress_addresses(tmp_path: Path) -> None:
+    async with released_cluster(tmp_path / "installation", release.AFTER_0_2_0, "--flows") as cluster:
+        egress = ListedEgress(cluster.lab, "zones", ["172.31.0.160"], ["172.31.0.170"])
+        cluster.pinned_egress_ips = {"172.31.0.160": "node-1", "172.31.0.170": "node-2"}
+        try:
+            connections = await asyncio.to_thread(connect_through_both_addresses, egress)
+            await upgrade_and_roll_back_aggregator(cluster)
+            await there_and_back(cluster, CONTROLLER, AGENT)
+            await asyncio.to_thread(exchange, connections)
+        finally:
+            await asyncio.to_thread(egress.close)

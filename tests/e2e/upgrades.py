@@ -151,6 +151,7 @@ class Cluster:
         self.client = client
         self.arena = arena
         self.nodes = lab.directory.nodes()
+        self.pinned_egress_ips: dict[str, str] = {}  # the Node of each Egress IP that a test adds
         self._installation = installation
         self._pods = 0
         # 0.1.0 has one rule for a cluster-scoped FQDN peer. It becomes one per Namespace, with new IDs.
@@ -176,7 +177,7 @@ class Cluster:
     async def restore_manifests(self) -> None:
         """Apply the release's manifests, as a rollback does first."""
         script = "from lab import bootstrap; print(*bootstrap.MANIFESTS, sep='\\n')"
-        paths = self._installation.run("python", "-c", script).split()
+        paths = self._installation.run("python", "-Pc", script).split()
         documents = apply.read(map(Path, paths))
         await upgrade.remove_obsolete_webhooks(self.client, documents)
         await apply.apply_all(self.client, documents)
@@ -250,12 +251,13 @@ class Cluster:
         """
         found: dict[str, object] = {}
 
-        async def marks() -> list[str]:
+        async def marks() -> set[str]:
             nonlocal found
             found = await self.numbers()
-            return [key for key in found if "egress-marks" in key]
+            return {key for key in found if "egress-marks" in key}
 
-        await eventually(marks, equals=[f"{Ring.of(self.nodes).owner(EGRESS_IP)} egress-marks {EGRESS_IP}"])
+        owners = {EGRESS_IP: Ring.of(self.nodes).owner(EGRESS_IP), **self.pinned_egress_ips}
+        await eventually(marks, equals={f"{node} egress-marks {ip}" for ip, node in owners.items()})
         return found
 
     # -- watching ----------------------------------------------------------------------------------

@@ -104,7 +104,7 @@ def pytest_runtestloop(session: pytest.Session) -> None:
         kernel.build()
         for package in guest.CHECKOUT.glob("*/__init__.py"):  # the guest would compile at every start
             compileall.compile_dir(package.parent, quiet=1)
-        for commit in (release.FIRST, release.V0_2_0):
+        for commit in (release.FIRST, release.V0_2_0, release.AFTER_0_2_0):
             if release.why_not(commit) is None:
                 release.source(commit)
         with contextlib.suppress(binaries.Unavailable):

@@ -23,7 +23,13 @@ from tests.kernel.test_restarts import denied_streams, enforce_policies, start_v
 from tests.support import release
 from tests.support.lab import print_logs, running_lab
 
-RELEASES = (release.FIRST, release.V0_2_0)  # one for each Node
+RELEASES = (release.FIRST, release.V0_2_0, release.AFTER_0_2_0)
+# Each round has two replacements, which its connections must outlive. None is the present version.
+ROUNDS = (
+    (("node-1", release.FIRST), ("node-2", release.V0_2_0)),
+    (("node-1", None), ("node-2", None)),
+    (("node-1", release.AFTER_0_2_0), ("node-1", None)),
+)
 pytestmark = [
     pytest.mark.kernel,
     pytest.mark.timeout(900),
@@ -70,25 +76,24 @@ async def test_neither_an_upgrade_nor_the_way_back_breaks_a_connection(
     monkeypatch.setenv("ECHO_INTERVAL", str(INTERVAL))
     lab, nodes = arena.lab, arena.lab.directory.nodes()
     installations = {
-        node: release.Installation(tmp_path / node, release.source(commit))
-        for node, commit in zip(nodes, RELEASES, strict=True)
+        commit: release.Installation(tmp_path / commit[:8], release.source(commit)) for commit in RELEASES
     }
     await enforce_policies(arena)
     denied = denied_streams(arena, nodes[0])
     try:
-        for released in (True, False):
+        for replacements in ROUNDS:
             starting = 0.0  # tunnelled packets can be lost while ovs-vswitchd starts
             with conversations(arena) as talking:
-                for node, change in zip(nodes, (CLOSING, OPENING), strict=True):
-                    environment = tmp_path / node if released else PRESENT
+                for (node, commit), change in zip(replacements, (CLOSING, OPENING), strict=True):
+                    environment = installations[commit].commands.parent if commit else PRESENT
                     starting += await asyncio.to_thread(replace, lab, node, environment)
                     await arena.operate(change)
                     assert await arena.disagreements([("TCP", 80)]) == []
                     pid = lab.process(f"{node}/antrea-agent")["pid"]
-                    assert installations[node].runs(pid) == released
+                    assert next((each for each in RELEASES if installations[each].runs(pid)), None) == commit
                 found = await asyncio.to_thread(lambda: [(each.name, each.end()) for each in talking])
             for name, counted in found:
-                print(name, counted, f"{released=} {starting=:.1f}")
+                print(name, counted, f"{replacements=} {starting=:.1f}")
                 if name.endswith("tcp"):
                     assert counted["echoed"] == counted["sent"], f"{name} broke: {counted}"
                 else:
