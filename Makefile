@@ -16,6 +16,7 @@ WORKERS = --dist loadgroup --no-loadscope-reorder -n
 # The longest tiers start first, so that no core is idle at the end.
 FIRST_TIERS = unit lint types docs packets
 OTHER_TIERS = cluster kernel scenarios kubernetes daemons runners failover
+PART_TIERS = $(shell $(PY) -m tests.support.parts '$(PART)' $(OTHER_TIERS))
 
 .PHONY: $(FIRST_TIERS) $(OTHER_TIERS) demo kind test test-rest test-all release-check quick setup test-tools all-tools \
 	coverage lab vm conformance policy-conformance multicluster-conformance watch-check fuzz soak kernel-soak chaos \
@@ -35,7 +36,7 @@ test: test-tools
 	@tools/tiers $(FIRST_TIERS) $(if $(SOAK),$(OTHER_TIERS))
 
 test-rest: all-tools
-	@tools/tiers $(OTHER_TIERS)
+	@tools/tiers $(if $(PART),$(PART_TIERS),$(OTHER_TIERS))
 
 test-all: all-tools
 	@tools/tiers $(FIRST_TIERS) $(OTHER_TIERS)

@@ -116,6 +116,7 @@ RUN_ELSEWHERE = {
     "tests.kernel.kernel": "tools/setup",
     "tests.kubernetes.binaries": "tools/setup",
     "tests.support.durations": "tests/tools/test_parts.py",
+    "tests.support.parts": "tests/tools/test_parts.py",
 }
 
 

@@ -2,11 +2,14 @@
 
 The tests that a file has in one tier stay together, because they share fixtures and may depend on their
 order. Tests with the marker ``core`` run with every part.
+
+``python -m tests.support.parts PART TIER...`` prints the tiers in the order in which they should start.
 """
 
 from __future__ import annotations
 
 import json
+import sys
 import zlib
 from collections import Counter
 from pathlib import Path
@@ -41,11 +44,16 @@ def runs_in_every_part(batch: str) -> bool:
     return tier in UNDIVIDED_TIERS or file == CORE
 
 
-def estimate(durations: Durations) -> float:
-    """Return the seconds that these batches take on two cores, where two tiers run at a time."""
+def seconds_by_tier(durations: Durations) -> Counter[str]:
     tiers = Counter[str]()
     for batch, seconds in durations.items():
         tiers[batch.partition(" ")[0]] += seconds
+    return tiers
+
+
+def estimate(durations: Durations) -> float:
+    """Return the seconds that these batches take on two cores, where two tiers run at a time."""
+    tiers = seconds_by_tier(durations)
     alone = tiers.pop("failover", 0)
     return alone + max([sum(tiers.values()) / 2, *tiers.values()])
 
@@ -94,3 +102,14 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     """Let a tier pass if all its tests are in other parts."""
     if session.config.getoption("part") and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
         session.exitstatus = pytest.ExitCode.OK
+
+
+def start_order(part: Durations, tiers: list[str]) -> list[str]:
+    """Put the longest tier first, so that no core is idle at the end, and the tier that runs alone last."""
+    seconds = seconds_by_tier(part)
+    return sorted(tiers, key=lambda tier: (tier == "failover", -seconds[tier]))
+
+
+if __name__ == "__main__":
+    parts = {str(number): part for number, part in divide(read_durations(Path())).items()}
+    print(*start_order(parts.get(sys.argv[1], {}), sys.argv[2:]))  # pytest rejects an unknown part

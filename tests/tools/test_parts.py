@@ -92,6 +92,15 @@ def test_failed_test_fails_only_its_own_part(run_pytest, durations, workers):
     assert [run.returncode for run in runs] == [pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.OK]
 
 
+def test_a_part_starts_its_longest_tier_first_and_failover_last(durations, tmp_path):
+    durations.write_text('{"failover core": 9, "daemons core": 5, "kernel core": 3}')
+    command = ["make", "-nf", ROOT / "Makefile", "test-rest", "PART=1", f"PY={sys.executable}"]
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": ROOT}
+    printed = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True)
+    tiers = printed.partition("tools/tiers")[2].split()
+    assert (tiers[:2], tiers[-1], set(tiers)) == (["daemons", "kernel"], "failover", set(DIVIDED_TIERS))
+
+
 def test_unreadable_durations_stop_the_run(run_pytest, durations):
     durations.write_text("<<<<<<< HEAD")
     done = run_pytest({"test_a": "def test_a(): pass"}, "--part=1")
@@ -142,7 +151,7 @@ def test_ci_runs_make_test_and_the_named_part(tmp_path, text, part):
     (tmp_path / "tools").mkdir()
     shutil.copy(ROOT / "tools/tiers", tmp_path / "tools")
     (tmp_path / "tools/setup").symlink_to(shutil.which("true"))
-    overrides = "PY = echo\nlint types:\n\t@true\n"
+    overrides = "PY = echo\nPART_TIERS = $(OTHER_TIERS)\nlint types:\n\t@true\n"
     (tmp_path / "Makefile").write_text((ROOT / "Makefile").read_text() + overrides)
     done = subprocess.run([tmp_path / ".ci/run"], env={"PATH": os.environ["PATH"]})
     logs = {path.stem: path.read_text() for path in tmp_path.glob(".test-logs/*.log")}
