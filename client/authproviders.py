@@ -13,8 +13,8 @@ import ssl
 import time
 import urllib.request
 from collections.abc import Callable
-from datetime import datetime
-from typing import Any
+from datetime import UTC, datetime, timedelta
+from typing import Annotated, Any
 from urllib.parse import quote_plus, urlencode
 
 import msgspec
@@ -34,7 +34,7 @@ class _Discovery(msgspec.Struct):
 
 
 class _Tokens(msgspec.Struct):
-    id_token: str
+    id_token: Annotated[str, msgspec.Meta(min_length=1)]
     refresh_token: str | None = None
 
 
@@ -99,8 +99,8 @@ class _OIDC(msgspec.Struct, rename="kebab"):
 
 
 class _GcloudCredential(msgspec.Struct):
-    access_token: str
-    token_expiry: datetime
+    access_token: Annotated[str, msgspec.Meta(min_length=1)]
+    token_expiry: datetime | None = None
 
 
 class _GcloudOutput(msgspec.Struct):
@@ -124,7 +124,8 @@ class _GCP(msgspec.Struct, rename="kebab"):
             issued = msgspec.json.decode(output, type=_GcloudOutput).credential
         except (ValueError, msgspec.DecodeError) as error:
             raise ConfigurationError(f"{self.cmd_path} returned no token: {error}. Check cmd-args.") from None
-        self.access_token, self.expiry = issued.access_token, issued.token_expiry
+        self.access_token = issued.access_token
+        self.expiry = issued.token_expiry or datetime.now(UTC) + timedelta(seconds=MAX_AGE)
 
 
 _PROVIDERS: dict[str, type[_OIDC | _GCP]] = {"oidc": _OIDC, "gcp": _GCP}
@@ -132,6 +133,8 @@ _PROVIDERS: dict[str, type[_OIDC | _GCP]] = {"oidc": _OIDC, "gcp": _GCP}
 
 class AuthProvider(CachedCredentials):
     """Uses the token in the kubeconfig until it expires. Refreshed tokens stay in memory."""
+
+    _retry_seconds = 10.0  # an issuer may lock out a client that keeps failing
 
     def __init__(
         self,

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import NamedTuple
 
-from client.endpoint import RenewableCredentials
+from client.endpoint import RenewableCredentials, checked_token
 from runtime.errors import ConfigurationError
 
 MAX_AGE = 240.0  # seconds for which a credential without an expiry is used
@@ -27,6 +27,8 @@ class Credential(NamedTuple):
 class CachedCredentials(RenewableCredentials):
     """Keeps a credential until it expires or a server rejects it. Concurrent requests share one renewal."""
 
+    _retry_seconds = 0.0  # how long requests get the error of a failed renewal before the next attempt
+
     def __init__(self, source: str, max_age: float, error_type: type[Exception]) -> None:
         """Fetch the first credential. Blocks. Raises ConfigurationError.
 
@@ -39,7 +41,7 @@ class CachedCredentials(RenewableCredentials):
         self._executor = ThreadPoolExecutor(1, "credentials")
         self._renewal: Future[dict[str, str]] | None = None
         self._headers: dict[str, str] = {}
-        self._renew_at = 0.0
+        self._renew_at = self._retry_at = 0.0
         self._store(self._fetch())
 
     @abstractmethod
@@ -50,7 +52,7 @@ class CachedCredentials(RenewableCredentials):
         with self._lock:
             if time.time() < self._renew_at:
                 return self._headers
-            if self._renewal is None or self._renewal.done():
+            if self._renewal is None or (self._renewal.done() and time.monotonic() >= self._retry_at):
                 self._renewal = self._executor.submit(self._renew)
             renewal = self._renewal
         try:
@@ -68,16 +70,18 @@ class CachedCredentials(RenewableCredentials):
         try:
             self._store(self._fetch())
         except ConfigurationError as error:
+            self._retry_at = time.monotonic() + self._retry_seconds
             raise self._error_type(f"the credentials of {self._source} cannot be renewed: {error}") from error
         return self._headers
 
     def _store(self, credential: Credential) -> None:
+        token = credential.token and checked_token(credential.token, "its user")
         now, lifetime = time.time(), self._max_age
         if credential.expiry is not None:
             remaining = credential.expiry - now
             lifetime = max(remaining - MARGIN, remaining / 2)
         with self._lock:
-            self._headers = {"Authorization": f"Bearer {credential.token}"} if credential.token else {}
+            self._headers = {"Authorization": f"Bearer {token}"} if token else {}
             self._renew_at = now + lifetime
 
 

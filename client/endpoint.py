@@ -10,7 +10,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from runtime import userfiles
+from runtime.errors import ConfigurationError
 from runtime.loopclock import loop_time
+from runtime.userfiles import UserFileError
 
 if TYPE_CHECKING:
     import aiohttp
@@ -30,8 +33,20 @@ class RenewableCredentials(ABC):
         """Drop the cached credentials if they are the ones that gave this Authorization header."""
 
 
+def checked_token(text: str, source: str) -> str:
+    """Return a bearer token without surrounding whitespace. Raises ConfigurationError.
+
+    HTTP libraries would quote an invalid token in their errors, and an empty one makes a request anonymous.
+    """
+    token = text.strip()
+    if not (token and token.isascii() and token.isprintable()):
+        problem = "is not one line of ASCII text" if token else "is empty"
+        raise ConfigurationError(f"the token of {source} {problem}: replace it")
+    return token
+
+
 class TokenFile:
-    """A bearer token file that another process renews. It is reread once a minute."""
+    """A bearer token file that another process renews. It is reread once a minute. Raises OSError."""
 
     def __init__(self, path: str | Path) -> None:
         self.path = Path(path)
@@ -43,10 +58,11 @@ class TokenFile:
         if now - self._read_at > TOKEN_RELOAD_SECONDS:
             try:
                 # A few hundred bytes, on tmpfs.
-                self._token = self.path.read_text(encoding="utf-8-sig").strip()
-            except OSError:
-                if not self._token:
-                    raise  # only without a cached token: the file may be missing briefly
+                self._token = checked_token(userfiles.read(self.path), str(self.path))
+            except (UserFileError, ConfigurationError) as error:
+                if not self._token:  # otherwise keep it: the file may be missing or empty briefly
+                    cause = error.__cause__
+                    raise (cause if isinstance(cause, OSError) else OSError(error)) from None
             self._read_at = now
         return {"Authorization": f"Bearer {self._token}"}
 
@@ -107,7 +123,9 @@ def tls_context(
     ``insecure`` checks nothing: only where the user asked for it, or on loopback with a token from a file.
     """
     if isinstance(ca_data, bytes):
-        ca_data = ca_data.decode("ascii")
+        ca_data = ca_data.decode("ascii", "replace")
+    if ca_data:  # ssl accepts only ASCII, even in the comments of a bundle
+        ca_data = ca_data.encode("ascii", "replace").decode()
     if insecure:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False

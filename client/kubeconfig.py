@@ -14,7 +14,16 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from client.endpoint import Endpoint, Headers, TokenFile, basic, bearer, no_headers, tls_context
+from client.endpoint import (
+    Endpoint,
+    Headers,
+    TokenFile,
+    basic,
+    bearer,
+    checked_token,
+    no_headers,
+    tls_context,
+)
 from client.kubeconfigfile import read
 from runtime import memoryfile, userfiles
 from runtime.errors import ConfigurationError
@@ -149,8 +158,11 @@ def present_certificate(path: str, tls: ssl.SSLContext, context: str | None = No
 
 
 def _trust(ca: str | None, cluster: dict[str, Any], path: str) -> ssl.SSLContext:
+    insecure = str(cluster.get("insecure-skip-tls-verify")).lower() == "true"  # it may be a quoted "false"
+    if ca == "" and not insecure:  # the system's CAs must not replace it
+        raise ConfigurationError(f"The certificate-authority of the kubeconfig {path} is empty: restore it.")
     try:
-        return tls_context(ca_data=ca, insecure=bool(cluster.get("insecure-skip-tls-verify")))
+        return tls_context(ca_data=ca, insecure=insecure)
     except (ssl.SSLError, ValueError) as error:
         raise ConfigurationError(
             f"The certificate-authority of the kubeconfig {path} is no certificate: {error}."
@@ -195,15 +207,15 @@ def from_document(
         url,
         tls,
         server_name=cluster.get("tls-server-name") or None,
-        headers=_headers(user),
+        headers=_headers(user, path),
         acting_as=_acting_as(user, path),
         proxy=cluster.get("proxy-url") or None,
     )
 
 
-def _headers(user: dict[str, Any]) -> Headers:
+def _headers(user: dict[str, Any], path: str) -> Headers:
     if user.get("token"):
-        return bearer(str(user["token"]))
+        return bearer(checked_token(str(user["token"]), f"the kubeconfig {path}"))
     if user.get("tokenFile"):
         return TokenFile(str(user["tokenFile"]))
     if user.get("username"):
@@ -271,7 +283,7 @@ def _data(entry: dict[str, Any], key: str, path: str) -> str | None:
     try:
         if entry.get(f"{key}-data"):
             text = "".join(str(entry[f"{key}-data"]).split())
-            return base64.b64decode(text, validate=True).decode("ascii")
+            return base64.b64decode(text, validate=True).decode("utf-8-sig", "replace")
         if entry.get(key):
             return userfiles.read(str(entry[key]))
     except (ValueError, UserFileError) as error:
@@ -281,6 +293,8 @@ def _data(entry: dict[str, Any], key: str, path: str) -> str | None:
 
 def _load_certificate(tls: ssl.SSLContext, user: dict[str, Any], path: str) -> None:
     certificate, key = _data(user, "client-certificate", path), _data(user, "client-key", path)
+    if certificate and not key and "PRIVATE KEY-----" in certificate:
+        key = certificate  # one file has both
     if certificate and not key and not any(map(user.get, _OTHER_CREDENTIALS)):
         raise ConfigurationError(
             f"The kubeconfig {path} has a client certificate without its key: add client-key or "
@@ -288,7 +302,8 @@ def _load_certificate(tls: ssl.SSLContext, user: dict[str, Any], path: str) -> N
         )
     if not certificate or not key:
         return
-    with memoryfile.temporary_path(f"{certificate}\n{key}".encode()) as file:
+    pem = key if key == certificate else f"{certificate}\n{key}"
+    with memoryfile.temporary_path(pem.encode()) as file:
         try:
             tls.load_cert_chain(file)
         except OSError as error:

@@ -67,6 +67,9 @@ def _anchor(settings: dict[str, Any], base: Path) -> None:
     for key in _FILES:
         if settings.get(key):
             settings[key] = str(base / str(settings[key]))
+    match settings.get("auth-provider"):
+        case {"config": {"idp-certificate-authority": str(file)} as config} if file:
+            settings["auth-provider"]["config"] = {**config, "idp-certificate-authority": str(base / file)}
     plugin = settings.get("exec")
     if isinstance(plugin, dict) and "/" in str(plugin.get("command") or ""):
         plugin["command"] = str(base / str(plugin["command"]))

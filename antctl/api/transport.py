@@ -164,5 +164,7 @@ def finish(coroutine: Awaitable[Any]) -> Any:
         coroutine.send(None)
     except StopIteration as done:
         return done.value
+    except OSError as error:
+        raise CommandError(f"the credentials cannot be read: {error}") from error
     coroutine.close()
     raise CommandError("the credentials of this kubeconfig cannot be read")

@@ -94,7 +94,7 @@ class Proxy:
                 with suppress(aiohttp.ClientConnectionError):
                     return await self._pass_on(request, rest)
             return _bad_gateway(error)
-        except (CommandError, aiohttp.ClientError, TimeoutError) as error:
+        except (CommandError, aiohttp.ClientError, OSError) as error:
             return _bad_gateway(error)
 
     async def _pass_on(self, request: web.BaseRequest, rest: str) -> web.StreamResponse:

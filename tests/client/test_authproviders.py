@@ -9,6 +9,7 @@ from aiohttp import web
 
 from antctl.api.transport import exchange
 from client import kubeconfig
+from client.authproviders import AuthProvider
 from runtime.errors import ConfigurationError
 from tests.client.test_rest import Secured, users, write_kubeconfig
 
@@ -81,6 +82,24 @@ async def test_each_refresh_uses_the_newest_refresh_token(issuer, write):
     assert issuer.refresh_tokens == ["s3cret-0", "s3cret-1"]
 
 
+async def test_a_failed_refresh_is_not_repeated_for_each_request(issuer, write, monkeypatch):
+    monkeypatch.setattr(AuthProvider, "_retry_seconds", AuthProvider._retry_seconds * 1000)
+    issuer.expiry = PAST
+    endpoint = await kubeconfig.load(write())
+    write(client_id="other")
+    for _ in range(2):
+        with pytest.raises(OSError, match="401"):
+            await token_of(endpoint)
+        write()
+    assert len(issuer.refresh_tokens) == 1
+
+
+async def test_the_issuers_ca_file_is_relative_to_the_kubeconfig(issuer, write, tmp_path):
+    (tmp_path / "issuer.crt").write_bytes(issuer.authority.certificate)
+    path = write(idp_certificate_authority="issuer.crt", idp_certificate_authority_data="")
+    assert await token_of(await kubeconfig.load(path)) == id_token(FUTURE)
+
+
 async def test_a_401_picks_up_a_new_login_from_the_file(write):
     endpoint = await kubeconfig.load(write())
     write(id_token=id_token(FUTURE, "new"))
@@ -100,8 +119,9 @@ async def test_antctl_sends_the_token_and_the_client_certificate(issuer, write, 
 @pytest.mark.parametrize(
     ("expiry", "token"), [("2001-01-01T00:00:00Z", "new"), ("2999-01-01T00:00:00Z", "old")]
 )
-async def test_the_gcp_command_runs_only_for_an_expired_token(write, expiry, token):
-    output = json.dumps({"credential": {"access_token": "new", "token_expiry": "2999-01-01T00:00:00Z"}})
+@pytest.mark.parametrize("new_expiry", ["2999-01-01T00:00:00Z", None])
+async def test_the_gcp_command_runs_only_for_an_expired_token(write, expiry, token, new_expiry):
+    output = json.dumps({"credential": {"access_token": "new", "token_expiry": new_expiry}})
     path = write("gcp", access_token="old", expiry=expiry, cmd_path="echo", cmd_args=f"'{output}'")
     assert await token_of(await kubeconfig.load(path)) == token
 

@@ -1,6 +1,7 @@
 """The controller's client keeps the light client's behavior while kubernetes-asyncio sends its requests."""
 
 import asyncio
+import base64
 import contextlib
 import json
 import logging
@@ -12,6 +13,8 @@ import pytest
 from aiohttp import web
 from kubernetes_asyncio.client import ApiClient
 
+from antctl import main as antctl
+from apiserver.issuing import issue
 from client import kubeconfig, kubernetes
 from client.errors import ApiError, ConnectionFailed, Silent
 from client.kubernetes import KubernetesClient
@@ -149,3 +152,52 @@ def test_the_controllers_workers_start_without_the_library():
     modules = ", ".join(["apiserver.conversion", "controller.features.whatif.worker", *converters])
     script = f"import sys, {modules}; sys.exit('kubernetes_asyncio' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", script]).returncode == 0
+
+
+@pytest.mark.parametrize("prefix", ["\ufeff", "# Főtanúsítvány\n"])
+@pytest.mark.parametrize("inline", [False, True])
+async def test_pem_files_may_have_unicode_text_and_a_combined_key(secured, tmp_path, prefix, inline):
+    def entry(key, pem):
+        (tmp_path / key).write_bytes(data := prefix.encode() + pem)
+        return {key: key, f"{key}-data": base64.b64encode(data).decode() if inline else None}
+
+    pair = issue(secured.authority, "alice", client=True)
+    user = entry("client-certificate", pair.certificate + pair.key)
+    cluster = entry("certificate-authority", secured.authority.certificate)
+    path = write_kubeconfig(tmp_path / "config", secured, user, **cluster)
+    async with KubernetesClient(await kubernetes.load(str(path))) as client:
+        assert json.loads(await client.get("/whoami"))["client"] == ["alice"]
+
+
+async def test_an_empty_ca_file_does_not_mean_the_systems_cas(secured, tmp_path):
+    (tmp_path / "ca.crt").touch()
+    cluster = {"certificate-authority": "ca.crt", "certificate-authority-data": None}
+    with pytest.raises(ConfigurationError, match=r"certificate-authority .* is empty"):
+        await kubernetes.load(str(write_kubeconfig(tmp_path / "config", secured, {}, **cluster)))
+
+
+async def test_a_quoted_false_does_not_turn_verification_off(secured, tmp_path):
+    path = write_kubeconfig(tmp_path / "config", secured, {}, **{"insecure-skip-tls-verify": "false"})
+    assert (await kubernetes.load(str(path))).tls.check_hostname
+
+
+@pytest.mark.parametrize("token", ["\n", "s3cret\nmore"])
+@pytest.mark.parametrize("inline", [False, True])
+async def test_an_invalid_token_is_refused_without_quoting_it(secured, tmp_path, capsys, token, inline):
+    (tmp_path / "token").write_text(token)
+    user = {"token": token} if inline else {"tokenFile": "token"}
+    path = str(write_kubeconfig(tmp_path / "config", secured, user))
+    with pytest.raises(ConfigurationError) as raised:
+        await kubernetes.load(path)
+    assert await asyncio.to_thread(antctl.run, ["antctl", "-k", path, "status"]) == 1
+    for message in str(raised.value), capsys.readouterr().err:
+        assert "replace it" in message
+        assert "s3cret" not in message
+
+
+async def test_a_token_file_may_be_utf_16_and_briefly_empty(service_account, monkeypatch):
+    monkeypatch.setattr("client.endpoint.TOKEN_RELOAD_SECONDS", -1)
+    (service_account / "token").write_text("first\r\n", "utf-16")
+    endpoint = await kubernetes.load(None)
+    (service_account / "token").write_text("")
+    assert await endpoint.headers() == {"Authorization": "Bearer first"}
