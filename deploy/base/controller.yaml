@@ -44,7 +44,7 @@ spec:
             - {name: SERVICEACCOUNT_NAME, valueFrom: {fieldRef: {fieldPath: spec.serviceAccountName}}}
             - {name: ANTREA_CONFIG_MAP_NAME, value: antrea-config}
           ports: [{name: api, containerPort: 10349, protocol: TCP}]
-          resources: {requests: {cpu: 200m, memory: 128Mi}}
+          resources: {requests: {cpu: 200m, memory: 176Mi}}
           readinessProbe:
             httpGet: {host: localhost, path: /readyz, port: api, scheme: HTTPS}
             initialDelaySeconds: 5

@@ -211,7 +211,7 @@ controller:
     extraEnv: {}
     logFileMaxSize: 100
     logFileMaxNum: 4
-    resources: {requests: {cpu: 200m, memory: 128Mi}}
+    resources: {requests: {cpu: 200m, memory: 176Mi}}
 
 # -- Assign Egress IPs to EC2 network interfaces (docs/tasks/egress-aws.md).
 

@@ -36,7 +36,7 @@
 - {"path": ["agent", "antreaSysctlInit", "securityContext"], "defaults": {"privileged": true}}
 - {"path": ["controller"], "defaults": {"replicas": 1, "apiPort": 10349, "apiNodePort": 0, "selfSignedCert": true, "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 0}], "affinity": {}, "priorityClassName": "system-cluster-critical"}}
 - {"path": ["controller", "leaderElection"], "defaults": {"leaseDuration": "3s"}}
-- {"path": ["controller", "antreaController"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "128Mi"}}}}
+- {"path": ["controller", "antreaController"], "defaults": {"extraArgs": [], "extraEnv": {}, "logFileMaxSize": 100, "logFileMaxNum": 4, "resources": {"requests": {"cpu": "200m", "memory": "176Mi"}}}}
 - {"path": ["egressAWS"], "defaults": {"enable": false, "region": ""}}
 - {"path": ["nodeIPAM"], "defaults": {"enable": false, "clusterCIDRs": [], "serviceCIDR": "", "serviceCIDRv6": "", "nodeCIDRMaskSizeIPv4": 24, "nodeCIDRMaskSizeIPv6": 64}}
 - {"path": ["secondaryNetwork"], "defaults": {"ovsBridges": [], "namespaceIsolation": false}}
