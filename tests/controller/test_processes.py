@@ -444,7 +444,8 @@ async def test_memory_of_an_idle_controller(plane: ControlPlane) -> None:
     await populate(plane)
     await plane.create(web_policy())
     await eventually(lambda: internal_policies(plane), "the policy is computed", ignoring=API_ERRORS)
-    assert resident_kilobytes(plane.processes["controller"].pid) < 100 * 1024
+    own, kubernetes_asyncio = 100, 40  # MiB
+    assert resident_kilobytes(plane.processes["controller"].pid) < (own + kubernetes_asyncio) * 1024
 
 
 async def test_nodes_and_namespaces_come_and_go(plane: ControlPlane) -> None:
