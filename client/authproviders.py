@@ -98,13 +98,11 @@ class _OIDC(msgspec.Struct, rename="kebab"):
         return tls_context(userfiles.read(file) if file else None)
 
 
-class _GcloudCredential(msgspec.Struct):
-    access_token: Annotated[str, msgspec.Meta(min_length=1)]
-    token_expiry: datetime | None = None
-
-
-class _GcloudOutput(msgspec.Struct):
-    credential: _GcloudCredential
+def _field(document: object, path: str) -> object:
+    """Return the value at a JSONPath such as ``{.credential.access_token}``, or None if there is none."""
+    for key in path.strip("{}$. ").split("."):
+        document = document.get(key) if isinstance(document, dict) else None
+    return document
 
 
 class _GCP(msgspec.Struct, rename="kebab"):
@@ -112,6 +110,8 @@ class _GCP(msgspec.Struct, rename="kebab"):
     expiry: datetime | None = None
     cmd_path: str = ""
     cmd_args: str = ""
+    token_key: str = "{.credential.access_token}"
+    expiry_key: str = "{.credential.token_expiry}"
 
     def credential(self) -> Credential:
         return Credential(self.access_token, self.expiry.timestamp() if self.expiry else None)
@@ -121,11 +121,14 @@ class _GCP(msgspec.Struct, rename="kebab"):
             raise ConfigurationError("it has neither a valid access-token nor a cmd-path: log in again")
         try:
             output = run_command([self.cmd_path, *shlex.split(self.cmd_args)], "Correct cmd-path.")
-            issued = msgspec.json.decode(output, type=_GcloudOutput).credential
+            document = msgspec.json.decode(output)
+            token = msgspec.convert(_field(document, self.token_key) or None, str)
+            expiry = msgspec.convert(_field(document, self.expiry_key), datetime | None)
         except (ValueError, msgspec.DecodeError) as error:
-            raise ConfigurationError(f"{self.cmd_path} returned no token: {error}. Check cmd-args.") from None
-        self.access_token = issued.access_token
-        self.expiry = issued.token_expiry or datetime.now(UTC) + timedelta(seconds=MAX_AGE)
+            raise ConfigurationError(
+                f"{self.cmd_path} returned no token: {error}. Check cmd-args, token-key and expiry-key."
+            ) from None
+        self.access_token, self.expiry = token, expiry or datetime.now(UTC) + timedelta(seconds=MAX_AGE)
 
 
 _PROVIDERS: dict[str, type[_OIDC | _GCP]] = {"oidc": _OIDC, "gcp": _GCP}

@@ -126,6 +126,17 @@ async def test_the_gcp_command_runs_only_for_an_expired_token(write, expiry, tok
     assert await token_of(await kubeconfig.load(path)) == token
 
 
+async def test_the_gcp_output_is_read_at_the_configured_keys(write, tmp_path):
+    output = tmp_path / "output"
+    output.write_text('{"token": "expired", "valid": {"until": "2001-01-01T00:00:00Z"}}')
+    path = write(
+        "gcp", cmd_path="cat", cmd_args=str(output), token_key="{.token}", expiry_key="{.valid.until}"
+    )
+    endpoint = await kubeconfig.load(path)
+    output.write_text('{"token": "new"}')
+    assert await token_of(endpoint) == "new"
+
+
 async def test_an_unknown_provider_is_ignored_if_the_user_has_a_token(write):
     assert await token_of(await kubeconfig.load(write("azure", {"token": "static"}))) == "static"
 
@@ -141,6 +152,7 @@ async def test_an_unknown_provider_is_ignored_if_the_user_has_a_token(write):
         ({"name": "gcp"}, "nor a cmd-path"),
         ({"name": "gcp", "expiry": "soon"}, "expiry"),
         ({"name": "gcp", "cmd_path": "echo", "cmd_args": "s3cret"}, "returned no token"),
+        ({"name": "gcp", "cmd_path": "echo", "cmd_args": "{}"}, "token-key"),
         ({"name": "azure"}, "unsupported auth-provider 'azure'"),
         ({"user": {"auth-provider": "oidc"}}, "not a mapping"),
     ],
