@@ -9,6 +9,8 @@ from typing import Any
 from lab.nodes.kubelet.pod_facts import Pod, containers
 from lab.nodes.kubelet.sandbox import Sandbox
 
+_OWN_CONDITIONS = ("PodScheduled", "PodReadyToStartContainers", "Initialized", "ContainersReady", "Ready")
+
 
 def timestamp(seconds: float) -> str:
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -84,6 +86,13 @@ def build(
         status["podIP"] = sandbox.ips[0]
         status["podIPs"] = [{"ip": ip} for ip in sandbox.ips]
     return status
+
+
+def as_patch(status: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a strategic merge patch that sets the status, and leaves the conditions of others alone."""
+    own = [each for each in status["conditions"] if each["type"] in _OWN_CONDITIONS]
+    replaced = {key: [*status[key], {"$patch": "replace"}] for key in ("podIPs", "hostIPs") if key in status}
+    return {**status, **replaced, "conditions": [{"reason": None, "message": None, **each} for each in own]}
 
 
 def _container(

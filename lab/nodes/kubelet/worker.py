@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from client.errors import ApiError, ConnectionFailed
 from client.resources import PODS
+from client.rest import STRATEGIC_MERGE_PATCH
 from lab.errors import LabError
 from lab.nodes.kubelet import pod_facts, pod_status, readiness
 from lab.nodes.kubelet.pod_facts import Pod
@@ -308,7 +309,8 @@ class PodWorker:
         try:
             await self._kubelet.client.patch(
                 PODS.path(metadata["name"], metadata["namespace"], "status"),
-                {"metadata": {"uid": self.uid}, "status": status},
+                {"metadata": {"uid": self.uid}, "status": pod_status.as_patch(status)},
+                STRATEGIC_MERGE_PATCH,
             )
             self._sent = status
         except ApiError as error:
