@@ -3,6 +3,10 @@
 The leading controller writes it. An agent reads it only while no controller is reachable, to decide whether a
 new Pod may start. It holds no rules and no policy names. ``binaryData["subjects.v1.json.gz"]`` is a gzipped
 JSON list of ``[namespace, namespaceSelector, podSelector]``; selectors are written as for ``kubectl -l``.
+
+Entries about the rules' peers have a ``namespace`` that is not a valid name, so older agents skip them.
+``peer:NAMESPACE`` selects Pods that a rule may deny. ``peers:allowed`` says that some rule allows Pods by
+their addresses, so that a reused address could inherit it.
 """
 
 from __future__ import annotations
@@ -38,6 +42,19 @@ class Subject(NamedTuple):
         return _may_match(self.namespace_selector, namespace_labels) and _may_match(
             self.pod_selector, pod_labels
         )
+
+    def as_peer(self) -> Subject:
+        return self._replace(namespace=_PEER + self.namespace)
+
+
+_PEER: Final = "peer:"
+ALLOWED_PEERS: Final = Subject("peers:allowed")
+
+
+def denied_peers(subjects: Collection[Subject]) -> list[Subject]:
+    """Return the selectors for the Pods that a rule may deny as peers."""
+    peers = (each for each in subjects if each.namespace.startswith(_PEER))
+    return [each._replace(namespace=each.namespace.removeprefix(_PEER)) for each in peers]
 
 
 def _may_match(selector: str, found: Mapping[str, str]) -> bool:

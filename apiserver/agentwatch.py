@@ -13,6 +13,8 @@ Markers of already known Pods precede the first BOOKMARK, or come immediately on
 over. This is costly with a thousand nodes, so an agent with only one controller does not request it.
 ``beatFactor=N`` multiplies the period by N. An older controller ignores it, which is harmless.
 
+``checkpoints=1`` requests an event after each batch, and after the initial markers (apis.controlplane.holds).
+
 Further resources are sent only on request, because an older agent rejects unknown kinds.
 """
 
@@ -25,6 +27,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aiohttp import web
 
+from apis.controlplane import holds
 from apis.record import Media
 from apiserver import errors
 from apiserver.endpoints import aborter
@@ -50,6 +53,7 @@ class AgentWatch:
     """Serves the multiplexed watch. The initial state is sent in the order of ``infos``.
 
     ``optional`` has further resources, by the query parameter and value that request each.
+    ``checkpoint`` returns the frame with a node's current checkpoint.
     """
 
     def __init__(
@@ -59,7 +63,9 @@ class AgentWatch:
         known_pods: KnownPods | None = None,
         watch_limit: int = 262_144,
         optional: Mapping[tuple[str, str], ResourceInfo] | None = None,
+        checkpoint: Callable[[str], bytes] | None = None,
     ) -> None:
+        self._checkpoint = checkpoint
         self._stores = stores
         self._infos = {info.store: info for info in infos}
         self._optional = optional or {}
@@ -70,12 +76,19 @@ class AgentWatch:
             stores.add(info.store)
 
     async def serve(self, ctx: Context) -> web.StreamResponse:
+        return await self.stream(ctx, await self.authorized_node(ctx))
+
+    async def authorized_node(self, ctx: Context) -> str:
+        """Return the node that the request names, if the client may act for it."""
         if ctx.http.method != "GET":
             raise errors.method_not_allowed()
         node = ctx.query.get("nodeName", "")
         if not node:
             raise errors.bad_request("the parameter nodeName is missing: set it to the node to watch")
         await ctx.server.node_access.check_acts_for(ctx.user, node)
+        return node
+
+    async def stream(self, ctx: Context, node: str) -> web.StreamResponse:
         version = parse_version(ctx.query.get("resourceVersion", ""))
         if version is None:
             raise errors.expired("The resourceVersion for the provided watch is not of this server.")
@@ -86,12 +99,15 @@ class AgentWatch:
             info.store: info for (key, value), info in self._optional.items() if ctx.query.get(key) == value
         }
         encoder = BodyEncoder(media, infos, node, self._stores.frames)
+        wants_checkpoints = ctx.query.get(holds.PARAMETER) == "1" and media is Media.PROTOBUF
+        checkpoint = self._checkpoint if wants_checkpoints else None
         watcher = Watcher(
             Selection(node=node),
             limit=self._watch_limit,
             bookmarks=True,
             markers=True,
             on_close=aborter(ctx.http),
+            checkpoints=checkpoint is not None,
         )
         await self._stores.turn()
         snapshot = self._stores.watch(infos, watcher.selection, version or None, watcher)
@@ -101,8 +117,12 @@ class AgentWatch:
             # Missed events are already queued; the markers follow them.
             for pod in pods:
                 watcher.offer_marker(pod)
+            if checkpoint is not None:
+                watcher.queue((holds.CHECKPOINT, checkpoint(node)))
         else:
             first = [encoder.marker(pod) for pod in pods]
+            if checkpoint is not None:
+                first.append(checkpoint(node))
             first.append(encoder.bookmark(self._stores.version, True))
         stream = WatchStream(ctx, self._stores, watcher, encoder)
         if ctx.query.get("beats") != "1":

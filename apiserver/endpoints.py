@@ -127,6 +127,7 @@ class StoreEndpoint(Endpoint):
     def __init__(self, info: ResourceInfo, stores: Stores, watch_limit: int = 65536) -> None:
         super().__init__(info)
         self.stores = stores
+        self.on_watch: Callable[[Context, str], None] | None = None  # gets each permitted watch and its node
         self._watch_limit = watch_limit
         self._lists: dict[tuple[int, Selection], Items] = {}
         self._answers = sliced.StoreRenderer(info, stores.makers, stores.frames)
@@ -199,6 +200,8 @@ class StoreEndpoint(Endpoint):
         options = read_options(self.info, ctx.query, ctx.info.namespace, ctx.info.name, watch=True)
         selection = options.selection
         await self._check_node(ctx, selection.node)
+        if self.on_watch is not None:
+            self.on_watch(ctx, selection.node)
         encoder = encoder_for(ctx.form, self.info, selection.node, ctx.query, self.stores.frames)
         since = options.version or None
         if options.send_initial_events:

@@ -13,6 +13,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
+from apis.controlplane.holds import CHECKPOINT
 from apis.record import Change, Record
 from apiserver.errors import expired
 from apiserver.responses.framecache import SharedFrames
@@ -122,6 +123,7 @@ class Stores:
         self._whole = asyncio.Event()
         self._whole.set()
         self._marked: dict[str, set[Follower]] = {}  # the multiplexed watches by node
+        self._notified: set[str] = set()  # see `take_notified_nodes`
 
     # --- the writers' side ---
 
@@ -178,8 +180,7 @@ class Stores:
                 self._offer_to_nodes(store, entry)
         return self.versions.current
 
-    @staticmethod
-    def _offer_to_nodes(store: _Store, entry: Entry) -> None:
+    def _offer_to_nodes(self, store: _Store, entry: Entry) -> None:
         before = (entry.old.span if entry.old is not None else None) or frozenset()
         after = (entry.new.span if entry.new is not None else None) or frozenset()
         changed = entry.delta.nodes if entry.delta is not None else None
@@ -192,6 +193,8 @@ class Stores:
             nodes = [node for node in span if node in by_node]
         else:
             nodes = [node for node in by_node if node in span]
+        if not self._whole.is_set():
+            self._notified.update(nodes)
         for node in nodes:
             for follower in by_node[node]:
                 follower.offer(entry)
@@ -221,6 +224,29 @@ class Stores:
             marker = Marker(namespace, name, uid)
             for follower in self._marked[node]:
                 follower.offer_marker(marker)
+
+    def take_notified_nodes(self) -> set[str]:
+        """Return the nodes whose watches were offered a change inside a `batch` since the last call."""
+        nodes, self._notified = self._notified, set()
+        return nodes
+
+    def checkpoint(self, node: str, frame: bytes) -> bool:
+        """Send a frame to the node's watches that requested checkpoints. Return whether there are any."""
+        sent = False
+        for follower in self._marked.get(node, ()):
+            if follower.interest.checkpoints:
+                follower.queue((CHECKPOINT, frame))
+                sent = True
+        return sent
+
+    def checkpointed_nodes(self) -> list[str]:
+        return [
+            node for node, some in self._marked.items() if any(each.interest.checkpoints for each in some)
+        ]
+
+    def spanned_nodes(self, name: str) -> frozenset[str]:
+        """Return the nodes that are in the span of any of a store's objects."""
+        return frozenset(self._stores[name].spanned if name in self._stores else ())
 
     def bookmark(self) -> None:
         """Offers the current version to the watches that asked for bookmarks; called about once a minute."""

@@ -17,7 +17,7 @@ import logging
 import random
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
@@ -70,6 +70,13 @@ class Handler(Protocol):
         """Handle a non-empty, ordered batch of ADDED, MODIFIED and DELETED events."""
 
 
+class Advance(NamedTuple):
+    """The handler has received all changes up to ``version``, from a list or from events."""
+
+    version: str
+    listed: bool
+
+
 _decode_object = msgspec.json.Decoder(VersionedObject).decode
 
 
@@ -107,6 +114,7 @@ class Reflector:
         self.failing = False  # a request has failed, and nothing has been received since
         self.version = ""  # the last resourceVersion seen
         self.lists = 0  # how many lists were begun
+        self.on_advance: Callable[[Advance], None] | None = None  # not called for bookmarks
         self._selectors = {
             key: value
             for key, value in (("labelSelector", label_selector), ("fieldSelector", field_selector))
@@ -212,6 +220,8 @@ class Reflector:
             self._in_pages = True
             raise ConnectionFailed(str(error)) from error
         await self.handler.list_finished()
+        if self.on_advance is not None:
+            self.on_advance(Advance(version, listed=True))
         self.version = version
         self.synced = True
         self.unlisted = self.failing = False
@@ -279,6 +289,8 @@ class Reflector:
                 changes.append(event)
         if changes:
             await self.handler.events(changes)
+            if self.on_advance is not None and (version := self._version_of(changes[-1])):
+                self.on_advance(Advance(version, listed=False))
         for event in reversed(batch):
             if version := self._version_of(event):
                 self.version = version

@@ -168,6 +168,26 @@ class RestClient:
             raise self._failure(path, error) from error
 
     @asynccontextmanager
+    async def websocket(
+        self, path: str, query: Mapping[str, str], max_message: int
+    ) -> AsyncIterator[aiohttp.ClientWebSocketResponse]:
+        """Open a WebSocket that accepts messages of up to ``max_message`` bytes."""
+        try:
+            async with self.session().ws_connect(
+                self.endpoint.url + path,
+                params=query,
+                headers=await self.endpoint.headers(),
+                timeout=aiohttp.ClientWSTimeout(ws_close=0.2),
+                max_msg_size=max_message,
+                server_hostname=self.endpoint.server_name or None,
+                ssl=self.endpoint.tls or True,
+                proxy=self.endpoint.proxy or None,
+            ) as opened:
+                yield opened
+        except (aiohttp.ClientError, TimeoutError, OSError) as error:
+            raise self._failure(path, error) from error
+
+    @asynccontextmanager
     async def _open(
         self,
         method: str,

@@ -33,7 +33,7 @@ from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.core import Namespace as KubernetesNamespace
 from apis.kubernetes.core import Node, Pod, Service
 from apis.kubernetes.networking import NetworkPolicy
-from apis.policy_subjects import Subject
+from apis.policy_subjects import ALLOWED_PEERS, Subject
 from apis.record import Change
 from computation import usage
 from computation.egresses import Egresses
@@ -43,7 +43,7 @@ from computation.groups import AddressGroup
 from computation.namespaces import LabelSet, Namespace
 from computation.native.members import GroupQueries
 from computation.native.policies import NativePolicies, antrea_source
-from computation.pods import Endpoint, labels_key, members, pod_labels
+from computation.pods import Endpoint, labels_key, members, pod_labels, renamed
 from computation.policies import KubernetesPolicy, Policy
 from computation.populations import Populations, Selected
 from computation.reading import Warn, ignore_warning, malformed
@@ -120,6 +120,31 @@ class Graph:
         """Look up a Pod for use with computation.querying. Pending changes must have been flushed."""
         place = self._pods.namespaces.get(namespace)
         return place.pods.get(name) if place is not None else None
+
+    def latest_pod(self, namespace: str, name: str) -> Endpoint | None:
+        """Look up a Pod's last input, flushed or not. Its selections may be incomplete."""
+        backlog = self._pods.backlog
+        return (
+            backlog[namespace, name]
+            if backlog and (namespace, name) in backlog
+            else self.pod(namespace, name)
+        )
+
+    def clear_pod_addresses(self, namespace: str, name: str) -> None:
+        """Remove a Pod from its address groups until its next update."""
+        if (pod := self.latest_pod(namespace, name)) is not None:
+            self._pods.put(name, Endpoint(pod.label_set, None, pod.target, pod.node))
+
+    def copy_pod(self, namespace: str, name: str, new_name: str) -> None:
+        """Add a Pod that differs from an existing one only in its name."""
+        if (pod := self.latest_pod(namespace, name)) is not None:
+            address, target = (each and renamed(each, new_name) for each in (pod.address, pod.target))
+            self._pods.backlog[namespace, new_name] = Endpoint(pod.label_set, address, target, pod.node)
+
+    def has_namespace(self, name: str) -> bool:
+        """Return whether the Namespace object has arrived."""
+        place = self._pods.namespaces.get(name)
+        return place is not None and place.labels is not None
 
     def node(self, name: str, secondary: bool = False) -> Endpoint | None:
         """Look up a Node, or its secondary addresses. Pending changes must have been flushed."""
@@ -323,6 +348,15 @@ class Graph:
             for policy in list(found.policies.values()):
                 if policy.targets and not policy.staged:
                     yield Subject(namespace, "", str(policy.targets[0].selection.pod_selector or ""))
+
+    def peer_subjects(self, namespace: str | None) -> Iterator[Subject]:
+        """Like `subjects`, but yield the entries about the rules' peers (see apis.policy_subjects)."""
+        if namespace is None:
+            yield from self._native.peer_subjects()
+            return
+        found = self._pods.namespaces.get(namespace)
+        if found and any(policy.addresses and not policy.staged for policy in found.policies.values()):
+            yield ALLOWED_PEERS
 
     def policies(self) -> Iterator[Policy]:
         """Yield the policies of every kind."""

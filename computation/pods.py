@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from apis.addresses import V4_MAPPED
+from apis.controlplane.v1beta2_pb2 import AddressGroup
 from apis.controlplane.wire import ip_field, pod_heads, port_field
 from apis.kubernetes.core import Pod
 from apis.naming import SERVICE_ACCOUNT_LABEL
@@ -51,6 +52,13 @@ def pod_labels(pod: Pod) -> Mapping[str, str]:
     labels = pod.metadata.labels or {}
     account = pod.spec.service_account_name
     return {**labels, SERVICE_ACCOUNT_LABEL: account} if account else labels
+
+
+def renamed(member: bytes, name: str) -> bytes:
+    """Return an encoded group member with another Pod name."""
+    group = AddressGroup.FromString(member)
+    group.groupMembers[0].pod.name = name
+    return group.SerializeToString()
 
 
 def members(pod: Pod, namespace_field: bytes) -> tuple[bytes | None, bytes | None, str]:

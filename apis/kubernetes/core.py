@@ -9,6 +9,7 @@ import msgspec
 from apis.kubernetes.meta import ObjectMeta
 
 LOGGING_ANNOTATION: Final = "networkpolicy.antrea.io/enable-logging"
+ANNOUNCED: Final = "antrea.io/AddressesAnnounced"  # a Pod condition; see apis.announcements
 
 
 class ContainerPort(msgspec.Struct, gc=False, rename="camel", omit_defaults=True):
@@ -48,9 +49,23 @@ class PodIP(msgspec.Struct, gc=False, omit_defaults=True):
     ip: str = ""
 
 
+class PodCondition(msgspec.Struct, gc=False, omit_defaults=True):
+    type: str = ""
+    message: str | None = None
+
+
 class PodStatus(msgspec.Struct, gc=False, omit_defaults=True):
     phase: str = ""
     pod_ips: tuple[PodIP, ...] | None = msgspec.field(default=None, name="podIPs")
+    conditions: tuple[PodCondition, ...] | None = None  # only the announcement of addresses is kept
+
+    def __post_init__(self) -> None:
+        if self.conditions is not None:
+            self.conditions = tuple([each for each in self.conditions if each.type == ANNOUNCED]) or None
+
+    @property
+    def has_ended(self) -> bool:
+        return self.phase in ("Succeeded", "Failed")
 
 
 class Pod(msgspec.Struct, gc=False, omit_defaults=True):

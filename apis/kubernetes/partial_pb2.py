@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x61pis/kubernetes/partial.proto\x12\x12partial.k8s.io.api\"#\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"\x92\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12\x17\n\x0fresourceVersion\x18\x06 \x01(\t\x12\x12\n\ngeneration\x18\x07 \x01(\x03\x12)\n\x06labels\x18\x0b \x03(\x0b\x32\x19.partial.k8s.io.api.Entry\"X\n\rContainerPort\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08hostPort\x18\x02 \x01(\x05\x12\x15\n\rcontainerPort\x18\x03 \x01(\x05\x12\x10\n\x08protocol\x18\x04 \x01(\t\"1\n\tContainer\x12\r\n\x05ports\x18\x06 \x03(\x0c\x12\x15\n\rrestartPolicy\x18\x18 \x01(\t\"\xb6\x01\n\x07PodSpec\x12\x31\n\ncontainers\x18\x02 \x03(\x0b\x32\x1d.partial.k8s.io.api.Container\x12\x1a\n\x12serviceAccountName\x18\x08 \x01(\t\x12\x10\n\x08nodeName\x18\n \x01(\t\x12\x13\n\x0bhostNetwork\x18\x0b \x01(\x08\x12\x35\n\x0einitContainers\x18\x14 \x03(\x0b\x32\x1d.partial.k8s.io.api.Container\"\x13\n\x05PodIP\x12\n\n\x02ip\x18\x01 \x01(\t\"E\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12)\n\x06podIPs\x18\x0c \x03(\x0b\x32\x19.partial.k8s.io.api.PodIP\"\x91\x01\n\x03Pod\x12\x30\n\x08metadata\x18\x01 \x01(\x0b\x32\x1e.partial.k8s.io.api.ObjectMeta\x12)\n\x04spec\x18\x02 \x01(\x0b\x32\x1b.partial.k8s.io.api.PodSpec\x12-\n\x06status\x18\x03 \x01(\x0b\x32\x1d.partial.k8s.io.api.PodStatus\"1\n\x07PodList\x12&\n\x05items\x18\x02 \x03(\x0b\x32\x17.partial.k8s.io.api.Podb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x61pis/kubernetes/partial.proto\x12\x12partial.k8s.io.api\"#\n\x05\x45ntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t\"\x92\x01\n\nObjectMeta\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x05 \x01(\t\x12\x17\n\x0fresourceVersion\x18\x06 \x01(\t\x12\x12\n\ngeneration\x18\x07 \x01(\x03\x12)\n\x06labels\x18\x0b \x03(\x0b\x32\x19.partial.k8s.io.api.Entry\"X\n\rContainerPort\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08hostPort\x18\x02 \x01(\x05\x12\x15\n\rcontainerPort\x18\x03 \x01(\x05\x12\x10\n\x08protocol\x18\x04 \x01(\t\"1\n\tContainer\x12\r\n\x05ports\x18\x06 \x03(\x0c\x12\x15\n\rrestartPolicy\x18\x18 \x01(\t\"\xb6\x01\n\x07PodSpec\x12\x31\n\ncontainers\x18\x02 \x03(\x0b\x32\x1d.partial.k8s.io.api.Container\x12\x1a\n\x12serviceAccountName\x18\x08 \x01(\t\x12\x10\n\x08nodeName\x18\n \x01(\t\x12\x13\n\x0bhostNetwork\x18\x0b \x01(\x08\x12\x35\n\x0einitContainers\x18\x14 \x03(\x0b\x32\x1d.partial.k8s.io.api.Container\"\x13\n\x05PodIP\x12\n\n\x02ip\x18\x01 \x01(\t\"-\n\x0cPodCondition\x12\x0c\n\x04type\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x06 \x01(\t\"Y\n\tPodStatus\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x12\n\nconditions\x18\x02 \x03(\x0c\x12)\n\x06podIPs\x18\x0c \x03(\x0b\x32\x19.partial.k8s.io.api.PodIP\"\x91\x01\n\x03Pod\x12\x30\n\x08metadata\x18\x01 \x01(\x0b\x32\x1e.partial.k8s.io.api.ObjectMeta\x12)\n\x04spec\x18\x02 \x01(\x0b\x32\x1b.partial.k8s.io.api.PodSpec\x12-\n\x06status\x18\x03 \x01(\x0b\x32\x1d.partial.k8s.io.api.PodStatus\"1\n\x07PodList\x12&\n\x05items\x18\x02 \x03(\x0b\x32\x17.partial.k8s.io.api.Podb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -43,10 +43,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PODSPEC']._serialized_end=563
   _globals['_PODIP']._serialized_start=565
   _globals['_PODIP']._serialized_end=584
-  _globals['_PODSTATUS']._serialized_start=586
-  _globals['_PODSTATUS']._serialized_end=655
-  _globals['_POD']._serialized_start=658
-  _globals['_POD']._serialized_end=803
-  _globals['_PODLIST']._serialized_start=805
-  _globals['_PODLIST']._serialized_end=854
+  _globals['_PODCONDITION']._serialized_start=586
+  _globals['_PODCONDITION']._serialized_end=631
+  _globals['_PODSTATUS']._serialized_start=633
+  _globals['_PODSTATUS']._serialized_end=722
+  _globals['_POD']._serialized_start=725
+  _globals['_POD']._serialized_end=870
+  _globals['_PODLIST']._serialized_start=872
+  _globals['_PODLIST']._serialized_end=921
 # @@protoc_insertion_point(module_scope)

@@ -19,7 +19,16 @@ from google.protobuf.message import DecodeError
 from apis.envelope import EnvelopeError, field, fields
 from apis.kubernetes import partial_pb2 as pb
 from apis.kubernetes.codec import Malformed
-from apis.kubernetes.core import Container, ContainerPort, Pod, PodIP, PodSpec, PodStatus
+from apis.kubernetes.core import (
+    ANNOUNCED,
+    Container,
+    ContainerPort,
+    Pod,
+    PodCondition,
+    PodIP,
+    PodSpec,
+    PodStatus,
+)
 from apis.kubernetes.meta import ObjectMeta
 
 T = TypeVar("T")
@@ -92,6 +101,7 @@ def _metadata(meta: pb.ObjectMeta) -> ObjectMeta:
 
 
 _PLAIN: Final = Container()
+_ANNOUNCED: Final = ANNOUNCED.encode()
 
 
 def _containers(messages: list[pb.Container]) -> tuple[Container, ...]:
@@ -108,6 +118,7 @@ def _containers(messages: list[pb.Container]) -> tuple[Container, ...]:
 def _pod(pod: pb.Pod) -> Pod:
     spec, status = pod.spec, pod.status
     addresses = [PodIP(address.ip) for address in status.podIPs[:]]
+    conditions = [_condition(raw) for raw in status.conditions[:] if _ANNOUNCED in raw]
     return Pod(
         _metadata(pod.metadata),
         PodSpec(
@@ -117,8 +128,13 @@ def _pod(pod: pb.Pod) -> Pod:
             _containers(spec.containers[:]) or None,
             _containers(initial[:]) if (initial := spec.initContainers) else None,
         ),
-        PodStatus(status.phase, tuple(addresses) or None),
+        PodStatus(status.phase, tuple(addresses) or None, tuple(conditions) or None),
     )
+
+
+def _condition(raw: bytes) -> PodCondition:
+    condition = pb.PodCondition.FromString(raw)
+    return PodCondition(condition.type, condition.message or None)
 
 
 @lru_cache(_SHARED)

@@ -26,7 +26,15 @@ _MAX_HEADERS = 4096  # one header per user group; the total size is the real lim
 class HttpConnection(RequestHandler):
     """A connection that limits each request's headers to ``head_seconds`` and ``head_bytes``."""
 
-    __slots__ = ("_head_bytes", "_head_limit", "_head_seconds", "_head_timer", "_lost", "_on_lost")
+    __slots__ = (
+        "_head_bytes",
+        "_head_limit",
+        "_head_seconds",
+        "_head_timer",
+        "_lost",
+        "_on_lost",
+        "_websocket",
+    )
 
     def __init__(self, manager: web.Server, *, head_seconds: float, head_bytes: int, **options: Any) -> None:
         if _HAS_MAX_HEADERS:
@@ -38,6 +46,12 @@ class HttpConnection(RequestHandler):
         self._head_timer: asyncio.TimerHandle | None = None
         self._on_lost: Callable[[], None] | None = None
         self._lost = False
+        self._websocket = False
+
+    def set_parser(self, *arguments: Any, **options: Any) -> None:
+        """Switch to the WebSocket protocol, which limits its messages itself."""
+        self._websocket = True
+        super().set_parser(*arguments, **options)
 
     def on_lost(self, then: Callable[[], None]) -> None:
         """Calls ``then`` once the connection is gone, at once if it already is."""
@@ -60,7 +74,7 @@ class HttpConnection(RequestHandler):
     def data_received(self, data: bytes) -> None:
         waiter, request = self._waiter, self._current_request
         idle = self._request_count == 0 or (waiter is not None and not waiter.done())
-        if not idle and (request is None or not request.content.is_eof()):
+        if self._websocket or (not idle and (request is None or not request.content.is_eof())):
             super().data_received(data)  # a body
             return
         end = data.find(_HEAD_END)

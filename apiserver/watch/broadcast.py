@@ -81,15 +81,15 @@ class WatcherGroup:
     def offer(self, entry: Entry) -> None:
         event = self.interest.event(entry)
         if event:
-            self._queue((event, entry))
+            self.queue((event, entry))
 
     def offer_bookmark(self, version: int) -> None:
-        self._queue((BOOKMARK, version))
+        self.queue((BOOKMARK, version))
 
     def offer_marker(self, marker: Marker) -> None:
-        self._queue((MARKER, marker))
+        self.queue((MARKER, marker))
 
-    def _queue(self, due: Due) -> None:
+    def queue(self, due: Due) -> None:
         self._due.append(due)
         if not self._woken:
             self._woken = True

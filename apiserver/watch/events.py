@@ -71,6 +71,8 @@ def encode_event(encoder: EventEncoder, due: Due) -> bytes:
     event, what = due
     if isinstance(what, Entry):
         return encoder.change(event, what)
+    if isinstance(what, bytes):
+        return what
     if isinstance(what, Marker):
         return encoder.marker(what)
     assert event == BOOKMARK

@@ -28,16 +28,19 @@ class Marker(msgspec.Struct, frozen=True):
     uid: str
 
 
-Due = tuple[str, Entry | int | Marker]
-"""An event type with its entry, the version of a BOOKMARK, or a marker."""
+Due = tuple[str, Entry | int | Marker | bytes]
+"""An event type with its entry, the version of a BOOKMARK, a marker, or an encoded frame."""
 
 
 class Interest:
     """A watch's filter, which maps changes to event types. Identical watches have equal filters."""
 
-    __slots__ = ("_all", "_node", "bookmarks", "markers", "selection")
+    __slots__ = ("_all", "_node", "bookmarks", "checkpoints", "markers", "selection")
 
-    def __init__(self, selection: Selection, bookmarks: bool, markers: bool) -> None:
+    def __init__(
+        self, selection: Selection, bookmarks: bool, markers: bool, checkpoints: bool = False
+    ) -> None:
+        self.checkpoints = checkpoints
         self.selection = selection
         self.bookmarks = bookmarks
         self.markers = markers
@@ -69,6 +72,7 @@ class Interest:
             and self.selection == other.selection
             and self.bookmarks == other.bookmarks
             and self.markers == other.markers
+            and self.checkpoints == other.checkpoints
         )
 
     def __hash__(self) -> int:
@@ -103,8 +107,9 @@ class Watcher:
         bookmarks: bool = False,
         markers: bool = False,
         on_close: Callable[[], None] | None = None,
+        checkpoints: bool = False,
     ) -> None:
-        self.interest = Interest(selection, bookmarks, markers)
+        self.interest = Interest(selection, bookmarks, markers, checkpoints)
         self.names: tuple[str, ...] = ()  # of the stores that it is registered with
         self.closed = ""  # the reason, once closed
         self.next_event = -1  # position in its WatcherGroup; negative outside one

@@ -14,7 +14,7 @@ from apis.antrea.tiers import DEFAULT_PRIORITY
 from apis.controlplane import wire
 from apis.controlplane.records import NativePolicyRecord, Source
 from apis.kubernetes.clusterpolicies import ClusterPolicy
-from apis.policy_subjects import Subject
+from apis.policy_subjects import ALLOWED_PEERS, Subject
 from computation import usage
 from computation.errors import MalformedObject
 from computation.flushing import Pending
@@ -24,7 +24,7 @@ from computation.native.clusterwide import ClusterReader
 from computation.native.groups import TARGETS, NamedGroups
 from computation.native.identities import ClusterSet
 from computation.native.reading import Reader
-from computation.native.rules import Draft, Named, Target
+from computation.native.rules import Draft, Named, Rule, Target
 from computation.policies import Policy
 from computation.populations import Populations, Selected
 from computation.reading import Warn, malformed
@@ -222,6 +222,25 @@ class NativePolicies:
                         # A namespaced policy never applies elsewhere, whatever its Group selects.
                         namespace = policy.source.namespace or each.namespace
                         yield Subject(namespace, str(each.namespaces or ""), str(each.pods or ""))
+
+    def peer_subjects(self) -> Iterator[Subject]:
+        """Yield selectors for the Pods that enforced rules may deny as peers, and whether any allows Pods."""
+        for policy in list(self._policies.values()):
+            for rule in policy.draft.rules if not policy.staged else ():
+                peers = list(self._pod_peers(rule))
+                if peers and rule.action not in ("Drop", "Reject"):
+                    yield ALLOWED_PEERS
+                if rule.action != "Allow" or rule.layer7:
+                    yield from (each.as_peer() for each in peers)
+
+    def _pod_peers(self, rule: Rule) -> Iterator[Subject]:
+        for near in rule.near:
+            if near.entities is None:
+                yield Subject("", ",".join(near.labels), str(near.pods or ""))
+        for other in rule.others:
+            for each in list(self.groups.selected(other.key)) if isinstance(other, Named) else [other]:
+                if isinstance(each, Selected) and each.nodes is None and each.entities is None:
+                    yield Subject(each.namespace, str(each.namespaces or ""), str(each.pods or ""))
 
     @property
     def stale(self) -> bool:

@@ -83,7 +83,7 @@ class ControllerConfig(DaemonConfig):
     [Limits](docs/reference/limits.md#limits-in-the-controller) describes how entries are counted, and what
     happens past each limit."""
     max_connections: int = 20_000
-    """The maximum number of connections to one replica's API. Each agent opens two."""
+    """The maximum number of connections to one replica's API. Each agent opens up to three."""
     max_connections_per_address: int = 5_000
     """The maximum number of connections from one IPv4 address or IPv6 /64. All requests through
     kube-apiserver share its address."""
@@ -91,6 +91,9 @@ class ControllerConfig(DaemonConfig):
     """Settings for [Egress IPs on AWS](docs/tasks/egress-aws.md)."""
     leader_election: LeaderElection = msgspec.field(default_factory=LeaderElection)
     """The election of a leader among [the controller's replicas](docs/operations/high-availability.md)."""
+    wait_for_other_nodes: bool = True
+    """Whether a [new Pod waits, or is held,](docs/operations/new-pods.md) until other Nodes know its address.
+    If false, it can pass the rules that deny it as a peer until then."""
 
     @property
     def self_signed(self) -> bool:

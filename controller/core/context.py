@@ -25,6 +25,10 @@ from controller.core.informers import sources, sync_metrics
 from controller.core.informers.batch_processor import BatchProcessor
 from controller.core.informers.markers import Markers
 from controller.core.informers.watches import Watches
+from controller.core.pods.checkpoints import Checkpoints
+from controller.core.pods.claims import Claims
+from controller.core.pods.holds import HoldPlanner
+from controller.core.pods.progress import Progress
 from controller.core.replicas.replication import PATH, ReportReplicator
 from runtime import log, version
 from runtime.tasks import Supervisor
@@ -73,6 +77,9 @@ class Controller:
         # Subscribers to computed changes. The stores come first.
         self.published: list[Callable[[list[Change]], object]] = [self.stores.publish]
         self.markers = Markers(self.stores.mark, self.watches.inputs["pods"].knows)
+        self.checkpoints = Checkpoints(
+            self.graph, self.stores, self.watches, self.markers, Progress(self.exchange)
+        )
         self.pump = BatchProcessor(
             self.graph,
             self.watches.queue,
@@ -81,7 +88,11 @@ class Controller:
             self._publish,
             self.markers.settled,
             self.stores.batch,
+            self.checkpoints.finish,
         )
+        planner = HoldPlanner(self.graph, self.stores, self.checkpoints)
+        self.published.append(planner.published)
+        self.claims = Claims(self.checkpoints, planner, self.pump.ask, value.wait_for_other_nodes)
 
         self.certificates = Certificates(
             self.kube, environment.namespace, value.run_dir, value.self_signed, settings.tls_key_type

@@ -13,7 +13,7 @@ rules:
   # Annotate its Node with the transport addresses (transportInterface).
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
-  # Annotate Pods with their NodePortLocal ports.
+  # Announce new Pods' addresses, and annotate Pods with their NodePortLocal ports.
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   # Services and endpoints, for load balancing, external IPs from ExternalIPPools, NodePortLocal, `antctl
   # trace-packet` and finding antrea-controller.

@@ -54,6 +54,12 @@ spec:
         [variables.oldStatus, variables.status].map(status,
         status.?conditions.orValue([]).filter(condition, condition.?type.orValue('') != 'IPAssigned').map(condition,
         ['type', 'status', 'reason', 'message'].map(key, condition[?key].orValue(''))))
+    - name: onlyAnnounces
+      expression: >-
+        [variables.oldStatus, variables.status].all(status,
+        status.all(key, key == 'conditions' || variables.status[?key] == variables.oldStatus[?key])) &&
+        variables.status.?conditions.orValue([]).filter(condition, condition.type != 'antrea.io/AddressesAnnounced') ==
+        variables.oldStatus.?conditions.orValue([]).filter(condition, condition.type != 'antrea.io/AddressesAnnounced')
     # An Egress's [IP, Node] pairs, before and after: the one at the top of the status, and those in its assignments.
     - name: egressPair
       expression: "[variables.oldStatus, variables.status].map(status, ['egressIP', 'egressNode'].map(key, status[?key].orValue('')))"
@@ -73,12 +79,13 @@ spec:
       reason: Forbidden
     # The status subresource also accepts labels and addresses, which decide what policies select.
     - expression: >-
-        !(variables.resource in ['nodes', 'pods']) || variables.status == variables.oldStatus &&
+        !(variables.resource in ['nodes', 'pods']) ||
+        (variables.resource == 'pods' ? variables.onlyAnnounces : variables.status == variables.oldStatus) &&
         ['labels', 'finalizers', 'ownerReferences'].all(key, variables.new.metadata[?key] == variables.old.metadata[?key]) &&
         variables.changedAnnotations.all(key, variables.resource == 'pods' ?
         key in ['nodeportlocal.antrea.io', 'k8s.v1.cni.cncf.io/network-status'] :
         key.startsWith('node.antrea.io/') && !(key in ['node.antrea.io/max-egress-ips', 'node.antrea.io/bgp-router-id']))
-      messageExpression: variables.agent + ' may change only the annotations that agents set'
+      messageExpression: variables.agent + ' may change only the annotations that agents set, and the Pod condition antrea.io/AddressesAnnounced'
       reason: Forbidden
     - expression: >-
         variables.resource != 'gateways' ||

@@ -1,6 +1,6 @@
 """Attach Pods to br-int and detach them: the steps of CNI ADD, DEL and CHECK.
 
-    ADD:  address → veth → OVS port → interface store → the Pod's policies realized → the Pod's own flows
+    ADD:  address → veth → OVS port → interface store → policies realized → addresses claimed → own flows
     DEL:  interface store → the Pod's own flows → OVS port → veth → address
 
 A Pod has no connectivity without its own flows (Classifier, SpoofGuard, L2Forwarding), so policies apply from
@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Collection
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import TypeVar
 
@@ -28,7 +28,7 @@ from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.naming import host_interface_name
 from agent.core.cni.offline import OfflineGate
 from agent.core.cni.pods import LocalPod
-from agent.core.cni.readiness import PolicyWait
+from agent.core.cni.readiness import AddressClaims, PolicyWait
 from agent.core.cni.recovery import InterfaceRecovery
 from agent.core.cni.requests import Request
 from agent.core.cni.results import Attachment, add_result
@@ -66,7 +66,9 @@ class PodAttacher:
         policy_wait_timeout: float = 5.0,
         disable_tx_checksum_offload: bool = False,
         pools: PoolIPAM | None = None,
+        claims: AddressClaims | None = None,
     ) -> None:
+        self._claims = claims
         self._parts = CNIDependencies(
             node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools
         )
@@ -98,7 +100,7 @@ class PodAttacher:
         if existing is not None:
             attachment = await self._intact(request, existing)
             if attachment is not None:
-                await self._await_policies(request)
+                await self._admit(request, existing)
                 return attachment
             logger.info(
                 "The interface %s of %s/%s is incomplete, recreating it", existing.name, *existing.key
@@ -109,9 +111,10 @@ class PodAttacher:
         ):
             ip, subnet = found
             return await self._or_undone(request, self._connect(request, (ip,), subnet))
+        preferred = self._claims.preferred() if self._claims else ()
         try:
             addresses = await asyncio.to_thread(
-                self._parts.ipam.allocate, request.container_id, request.ifname
+                self._parts.ipam.allocate, request.container_id, request.ifname, preferred
             )
         except (NoFreeAddress, OSError) as error:
             raise CNIError(
@@ -186,27 +189,39 @@ class PodAttacher:
     async def _plug(self, request: Request, interface: PodInterface) -> None:
         """Add the host veth to the bridge, wait for the Pod's policies, and install the Pod's flows."""
         self._detacher.stale.pop(interface.name, None)  # the name has a pod again
-        ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
+        with ExitStack() as undo:
+            if self._claims is not None:
+                self._claims.announce(interface)
+                undo.callback(self._claims.withdraw, interface)
+            ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
+            undo.pop_all()
         interface = replace(interface, ofport=ofport)
         self._parts.interfaces.add(interface)
-        await self._await_policies(request)
+        await self._admit(request, interface)
+
+    async def _admit(self, request: Request, interface: PodInterface) -> None:
+        readiness = await self._await_policies(request, interface)
+        if self._claims is not None:
+            await self._claims.admit(interface, offline=readiness is Readiness.FROM_DISK)
         self._parts.connectivity.install_pod(interface)
         await self._commit(interface.name)
 
-    async def _await_policies(self, request: Request) -> None:
+    async def _await_policies(self, request: Request, interface: PodInterface) -> Readiness:
         deadline = time.monotonic() + self._policy_wait_timeout
         uid = request.pod_uid
         if self._mirrors is not None:
             uid = await self._mirrors.uid(request, self._policy_wait_timeout)
         readiness = await self._readiness.wait(uid, max(0.0, deadline - time.monotonic()))
         if readiness is Readiness.FROM_DISK and self._offline is not None:
-            await self._offline.check(request.namespace, request.pod, uid)
+            fresh = self._claims is None or self._claims.is_fresh(interface)
+            await self._offline.check(request.namespace, request.pod, uid, fresh)
         if readiness is Readiness.TIMED_OUT:
             raise CNIError(
                 TRY_AGAIN_LATER,
                 f"The policies for {request.namespace}/{request.pod} were not realized within "
                 f"{self._policy_wait_timeout:g} s, please retry later",
             )
+        return readiness
 
     async def _intact(self, request: Request, interface: PodInterface) -> Attachment | None:
         """Return the attachment from an earlier ADD if it is intact, or None."""
@@ -223,8 +238,6 @@ class PodAttacher:
             return None
         if host_mac is None:
             return None
-        self._parts.connectivity.install_pod(interface)
-        await self._commit(interface.name)
         return Attachment(interface.name, host_mac, interface.mac, addresses, gateways)
 
     async def _commit(self, name: str) -> None:

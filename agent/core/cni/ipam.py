@@ -21,6 +21,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import chain, islice
 from pathlib import Path
 
 import msgspec
@@ -101,9 +102,11 @@ class HostLocalIPAM:
         self._mutex = threading.Lock()
         self._unread: set[str] = set()  # files already warned about
 
-    def allocate(self, container_id: str, ifname: str = "eth0") -> tuple[IPAddress, ...]:
-        """Allocate one address from each CIDR. Idempotent for the same interface. Raises NoFreeAddress or
-        OSError after rolling back.
+    def allocate(
+        self, container_id: str, ifname: str = "eth0", preferred: Collection[str] = ()
+    ) -> tuple[IPAddress, ...]:
+        """Allocate one address from each CIDR, if possible from ``preferred``. Idempotent for the same
+        interface. Raises NoFreeAddress or OSError after rolling back.
         """
         owner = Owner(container_id, ifname)
         taken: list[IPAddress] = []
@@ -114,7 +117,7 @@ class HostLocalIPAM:
                 for span in self._ranges:
                     ip = next((ip for ip in present if ip in span.cidr), None)
                     if ip is None:
-                        ip = self._reserve(span, owner)
+                        ip = self._reserve(span, owner, preferred)
                         taken.append(ip)
                     addresses.append(ip)
             except (NoFreeAddress, OSError):
@@ -138,6 +141,13 @@ class HostLocalIPAM:
         with self._locked():
             found = [ip for ip, other in self._reserved.items() if other == owner]
         return tuple(sorted(found, key=lambda ip: ip.version))
+
+    def upcoming(self, count: int) -> list[IPAddress]:
+        """Return the addresses that are next in turn, up to ``count`` from each CIDR."""
+        if not self._ranges:
+            return []
+        with self._locked():
+            return [ip for span in self._ranges for ip in islice(self._free_addresses(span), count)]
 
     def collect(self, keep: Collection[IPAddress]) -> tuple[IPAddress, ...]:
         """Release and return all addresses not in ``keep``; a crash or a lost DEL leaked them."""
@@ -199,22 +209,26 @@ class HostLocalIPAM:
         for path in self.directory.glob(".new-*"):
             path.unlink(missing_ok=True)
 
-    def _reserve(self, span: _Range, owner: Owner) -> IPAddress:
-        ip = self._choose(span)
+    def _reserve(self, span: _Range, owner: Owner, preferred: Collection[str]) -> IPAddress:
+        ip = self._choose(span, preferred)
         self._write(f"{_POSITION}{span.index}", str(ip).encode(), replace=True)
         self._write(str(ip), owner.encode(), replace=False)
         self._reserved[ip] = owner
         span.released.pop(ip, None)
         return ip
 
-    def _choose(self, span: _Range) -> IPAddress:
-        for ip in span.after(self._position(span)):
-            if ip not in self._reserved and ip not in span.released:
-                return ip
-        for ip in span.released:  # oldest first
-            if ip not in self._reserved:
-                return ip
+    def _choose(self, span: _Range, preferred: Collection[str]) -> IPAddress:
+        # The preferred addresses are the next ones in turn, or were released by a Pod that had to wait.
+        nearby = chain(islice(self._free_addresses(span), len(preferred)), span.released if preferred else ())
+        wanted = (ip for ip in nearby if str(ip) in preferred and ip not in self._reserved)
+        for ip in chain(wanted, self._free_addresses(span)):
+            return ip
         raise NoFreeAddress(f"No address of {span.cidr} is free: all are reserved in {self.directory}.")
+
+    def _free_addresses(self, span: _Range) -> Iterator[IPAddress]:
+        """Yield the free addresses in the order of allocation. Released ones come last, oldest first."""
+        unused = (ip for ip in span.after(self._position(span)) if ip not in span.released)
+        return (ip for ip in chain(unused, span.released) if ip not in self._reserved)
 
     def _position(self, span: _Range) -> IPAddress | None:
         path = self.directory / f"{_POSITION}{span.index}"

@@ -1,7 +1,8 @@
 """Decide whether a new Pod may start while no controller is reachable.
 
 Only the controller can compute a new Pod's policies and Egresses. So the Pod waits if a known policy, or an
-Egress with strictEnforcement, selects it.
+Egress with strictEnforcement, selects it. No Node can learn its address either. So it also waits if a rule
+may deny it as a peer, or if its address could inherit a rule that allowed an earlier Pod.
 """
 
 from __future__ import annotations
@@ -52,16 +53,19 @@ class OfflineGate:
         self._readiness = readiness
         readiness.gated = True
 
-    async def check(self, namespace: str, name: str, uid: str) -> None:
-        """Raise CNIError if the Pod has to wait for a controller."""
-        if self._readiness.is_confirmed(uid):
-            return
+    async def check(self, namespace: str, name: str, uid: str, fresh: bool = True) -> None:
+        """Raise CNIError if the Pod has to wait for a controller.
+
+        ``fresh`` means that no Node knows the Pod's addresses from an earlier Pod.
+        """
+        confirmed = self._readiness.is_confirmed(uid)
         try:
             async with asyncio.timeout(TIMEOUT):
-                if not await self._is_selected(namespace, name):
+                reason = await self._reason_to_wait(namespace, name, confirmed, fresh)
+            if not reason:
+                if not confirmed:
                     self._readiness.note_unconfirmed(uid)
-                    return
-            reason = "a strict Egress or a network policy selects it"
+                return
         except (ApiError, ConnectionFailed, TimeoutError, ValueError, msgspec.DecodeError) as error:
             cause = str(error) or "the Kubernetes API does not respond"
             reason = f"a strict Egress or a network policy may select it ({cause})"
@@ -72,8 +76,18 @@ class OfflineGate:
             "to start Pods without their policies and Egresses",
         )
 
-    async def _is_selected(self, namespace: str, name: str) -> bool:
-        subjects = [each for each in await self._subjects(namespace) if each.namespace in ("", namespace)]
+    async def _reason_to_wait(self, namespace: str, name: str, confirmed: bool, fresh: bool) -> str:
+        subjects = await self._subjects(namespace, confirmed)
+        if not confirmed and await self._is_selected(namespace, name, subjects):
+            return "a strict Egress or a network policy selects it"
+        if await self._is_selected(namespace, name, policy_subjects.denied_peers(subjects)):
+            return "it is a peer of a network policy's rule that can deny traffic"
+        if not fresh and policy_subjects.ALLOWED_PEERS in subjects:
+            return "network policies may still allow its address for an earlier Pod"
+        return ""
+
+    async def _is_selected(self, namespace: str, name: str, subjects: list[Subject]) -> bool:
+        subjects = [each for each in subjects if each.namespace in ("", namespace)]
         if not subjects:
             return False
         pod = await self._find(codec.PODS, PODS.path(namespace=namespace), name)
@@ -84,12 +98,12 @@ class OfflineGate:
                 return True
         return False
 
-    async def _subjects(self, namespace: str) -> list[Subject]:
+    async def _subjects(self, namespace: str, confirmed: bool) -> list[Subject]:
         try:
             body = await self._client.get(CONFIG_MAPS.path(policy_subjects.NAME, self._namespace))
         except ApiError as error:
             # A new cluster has no ConfigMap. But it may also have been deleted, or the controller is older.
-            if error.status == 404 and not self._has_enforced_policy(namespace):
+            if error.status == 404 and (confirmed or not self._has_enforced_policy(namespace)):
                 return []
             raise
         value = msgspec.json.decode(body, type=_ConfigMap).binary_data.get(policy_subjects.KEY, "")

@@ -7,6 +7,7 @@ import ipaddress
 import msgspec
 
 from agent.net.model import IPAddress
+from apis.kubernetes.core import PodStatus
 from apis.kubernetes.meta import IdentityMeta, ListMeta
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
@@ -23,14 +24,7 @@ class LocalPod(msgspec.Struct, frozen=True):
     uid: str
     ips: tuple[IPAddress, ...] = ()
     config_hash: str = ""  # mirror Pods only; see mirrorpods.py
-
-
-class _PodIP(msgspec.Struct):
-    ip: str = ""
-
-
-class _Status(msgspec.Struct, rename="camel"):
-    pod_ips: list[_PodIP] | None = msgspec.field(name="podIPs", default=None)
+    ended: bool = False  # its phase is Succeeded or Failed
 
 
 class _Spec(msgspec.Struct, rename="camel"):
@@ -48,7 +42,7 @@ class _Meta(IdentityMeta):
 class _Pod(msgspec.Struct):
     metadata: _Meta = msgspec.field(default_factory=_Meta)
     spec: _Spec = msgspec.field(default_factory=_Spec)
-    status: _Status = msgspec.field(default_factory=_Status)
+    status: PodStatus = msgspec.field(default_factory=PodStatus)
 
 
 class _List(msgspec.Struct):
@@ -103,4 +97,4 @@ def _local(pod: _Pod) -> LocalPod:
             continue
     meta = pod.metadata
     config_hash = meta.annotations.config_hash if meta.annotations else ""
-    return LocalPod(meta.namespace, meta.name, meta.uid, tuple(ips), config_hash)
+    return LocalPod(meta.namespace, meta.name, meta.uid, tuple(ips), config_hash, pod.status.has_ended)

@@ -25,8 +25,8 @@ logger = log.get(__name__)
 
 
 def gone(interface: PodInterface, pod: LocalPod | None) -> bool:
-    """Return whether the interface's Pod is gone. ``pod`` is the API's Pod of that name, if any."""
-    if pod is None:
+    """Return whether the interface's Pod has ended. ``pod`` is the API's Pod of that name, if any."""
+    if pod is None or pod.ended:
         return not is_static(interface.pod_uid)  # a static Pod outlives its mirror Pod
     return bool(interface.pod_uid and pod.uid and interface.pod_uid not in (pod.uid, pod.config_hash))
 

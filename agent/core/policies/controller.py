@@ -17,6 +17,7 @@ from agent.config.limits import NamespaceLimits
 from agent.core.interfaces import InterfaceChange, InterfaceStore
 from agent.core.policies.cache import RuleCache, UnknownGroup
 from agent.core.policies.capabilities import NodeCapabilities
+from agent.core.policies.channel import ControllerChannel
 from agent.core.policies.disk import PolicyDisk
 from agent.core.policies.fqdn_cache import FQDNCache
 from agent.core.policies.groups import Object, patched
@@ -30,6 +31,7 @@ from agent.core.policies.stream import Deleted, Item, Marker, Patched, Put, Snap
 from agent.core.policies.watch import LARGE, Watcher
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import Direction, IPAddress
+from apis.controlplane.holds import Checkpoint
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
@@ -101,6 +103,8 @@ class PolicyController:
             self.cache, flows, commit, interfaces.for_pod, families, refused, abilities, limits
         )
         self.reporter = Reporter(node, reuse or connect, self._wants_report, cluster_size)
+        self.channel = ControllerChannel(node, reuse or connect, cluster_size)
+        self._checkpoint: Checkpoint | None = None  # of the last batch in the cache
         self.egress_groups: dict[
             str, frozenset[tuple[str, str]]
         ] = {}  # Egress → (namespace, name) of its pods
@@ -183,6 +187,7 @@ class PolicyController:
         supervisor.start("policies-watch", self.watcher.run)
         supervisor.start("policies-disk", self._disk_loop.run)
         supervisor.start("policies-report", self.reporter.run)
+        self.channel.start(supervisor)
         supervisor.on_close("the policies on the disk", self._close)
 
     def start_reconciling(self, supervisor: Supervisor) -> None:
@@ -193,31 +198,42 @@ class PolicyController:
     # --- events ---
 
     async def apply(self, items: list[Item]) -> None:
-        """Apply a batch of watch events to the cache and the journal. Raises UnknownGroup."""
+        """Apply watch events to the cache and the journal, all in one round. Raises UnknownGroup."""
         events: list[tuple[Item, Object | None]] = []
-        try:
+        async with self.reconciler.cache_lock:
+            try:
+                async for item in paced(items):
+                    if isinstance(item, Snapshot):
+                        self.channel.supported = any(isinstance(each, Checkpoint) for each in items)
+                        await self._replace(item, events)
+                    elif isinstance(item, Patched) and len(item.raw) > LARGE and item.kind in OF_POLICIES:
+                        await self._patch_in_thread(item, events)
+                    elif not isinstance(item, Marker | Checkpoint):
+                        self._take(item, events)
+            finally:
+                self._write_ahead(events)  # in one write, and before the events can reach OVS
             for item in items:
-                if isinstance(item, Snapshot):
-                    await self._replace(item, events)
-                elif isinstance(item, Marker):
-                    self.readiness.note_received()
-                    self.readiness.note_marker(item.uid)
-                    self._loop.trigger()
-                elif isinstance(item, Patched) and len(item.raw) > LARGE and item.kind in OF_POLICIES:
-                    await self._patch_in_thread(item, events)
-                else:
-                    self._take(item, events)
-        finally:
-            # Write the journal before the events can reach OVS. Nothing has been awaited since the cache was
-            # updated, except between the batches of a snapshot (see _replace).
-            self._write_ahead(events)
-            if events:
-                self.readiness.note_received()
-                self._loop.trigger()
+                if isinstance(item, Marker):
+                    self._note_marker(item)
+                elif isinstance(item, Checkpoint):
+                    self._note_checkpoint(item)
+
+    def _note_marker(self, marker: Marker) -> None:
+        self.cache.backlog.flush(marker.namespace)  # the Pod may have moved to the queued policies
+        self.readiness.note_received()
+        self.readiness.note_marker(marker.uid)
+        self._loop.trigger()
+
+    def _note_checkpoint(self, checkpoint: Checkpoint) -> None:
+        known = max(self.watcher.min_pod_version, checkpoint.min_version)
+        # A replica sends an older position only after etcd was restored from a backup.
+        self.watcher.min_pod_version = min(known, checkpoint.position.version)
+        self._checkpoint = checkpoint
+        self.channel.note_received(checkpoint)
+        self._loop.trigger()
 
     async def _patch_in_thread(self, item: Patched, events: list[tuple[Item, Object | None]]) -> None:
         """Apply a large group patch in a thread. This is safe: the group's only writer, the watch, waits."""
-        self._write_ahead(events)
         group = await asyncio.to_thread(patched, self.cache.to_be_patched(item.kind, item.patch), item.patch)
         if self.cache.put(item.kind, group):
             events.append((item, group))
@@ -275,7 +291,8 @@ class PolicyController:
         ]
         for event in todo:
             if pace.due():
-                self._write_ahead(events)
+                if not self.disk.has_state:  # otherwise a restart would take the part for the whole
+                    self._write_ahead(events)
                 await pace.yield_to_loop()
             self._take(event, events)
         self._write_ahead(events)
@@ -333,6 +350,8 @@ class PolicyController:
 
     def _on_connection(self, connected: bool) -> None:
         self.readiness.note_connection(connected)
+        if not connected:
+            self.channel.note_disconnected()
 
     def _wants_report(self, policy: str) -> bool:
         """Return whether to report this policy's status. Upstream accepts reports only for Antrea
@@ -354,6 +373,7 @@ class PolicyController:
             self._retry_at = None
             self.reconciler.retry()
         rounds.append((self.readiness.received, backlog.added))
+        checkpoint = self._checkpoint
         if self.cache.has_dirty:
             outcome = await self.reconciler.run_once()
             self.rounds += 1
@@ -364,6 +384,8 @@ class PolicyController:
             logger.log(
                 log.V(2), "Reconciled policies: set %d rules and deleted %d", outcome.set, outcome.deleted
             )
+        if checkpoint is not None:  # policies in the backlog will use the current groups
+            self.channel.note_realized(checkpoint)
         while rounds and backlog.has_released(rounds[0][1]):
             self.readiness.note_realized(rounds.popleft()[0])
         if backlog:

@@ -3,8 +3,9 @@
 A round resolves all rules that changed since the last one, and commits them as one atomic OVS bundle.
 
 A round can be interrupted at any point without a Pod losing its isolation: new rules are set before old ones
-are deleted, and an edited policy's old rules stay until all new ones are realizable. Other features wait for
-``whole`` before they commit, so that they never install half a policy.
+are deleted, and an edited policy's old rules stay until all new ones are realizable. The cache does not
+change while a round reads it, and other features wait for ``whole`` before they commit. So OVS never gets
+half of one of the controller's batches, such as only one of the two policies between which a Pod moves.
 
 A rule that cannot be installed is replaced by a substitute that fails closed (agent.core.policies.fallback).
 """
@@ -104,8 +105,9 @@ class Reconciler:
         self._installed: dict[str, dict[str, PolicyRule]] = {}  # rule ID → its datapath variants
         self._lingering: defaultdict[str, set[str]] = defaultdict(set)  # policy → rules that it no longer has
         self._addresses: dict[str, tuple[Group, Addresses]] = {}
-        self.whole = asyncio.Event()  # cleared while a policy is only partly declared
+        self.whole = asyncio.Event()  # cleared while a round is only partly declared
         self.whole.set()
+        self.cache_lock = asyncio.Lock()  # held while a batch changes the cache, or a round reads it
 
     @property
     def installed(self) -> Iterable[PolicyRule]:
@@ -122,9 +124,12 @@ class Reconciler:
 
     async def run_once(self) -> Round:
         """Reconcile all changed rules in one commit. On failure, mark them dirty again and re-raise."""
-        rules, policies = self._cache.take_dirty()
+        rules: dict[str, str] = {}
+        policies: dict[str, None] = {}
         try:
-            outcome = await self._stage(rules, policies)
+            async with self.cache_lock:
+                rules, policies = self._cache.take_dirty()
+                outcome = await self._stage(rules, policies)
             await self._commit()
             if await self._replace_rejected(rules):
                 await self._commit()
@@ -144,16 +149,18 @@ class Reconciler:
         """Declare the changed rules without committing. At startup, the whole pipeline is committed
         at once.
         """
-        self._cache.backlog.flush(CLUSTER)
-        rules, policies = self._cache.take_dirty()
-        rules = dict(sorted(rules.items(), key=lambda item: not self.was_installed(item[0])))
-        self._restoring = True
-        try:
-            return await self._stage(rules, policies)
-        finally:
-            self._restoring = False
+        async with self.cache_lock:
+            self._cache.backlog.flush(CLUSTER)
+            rules, policies = self._cache.take_dirty()
+            rules = dict(sorted(rules.items(), key=lambda item: not self.was_installed(item[0])))
+            self._restoring = True
+            try:
+                return await self._stage(rules, policies)
+            finally:
+                self._restoring = False
 
     async def _stage(self, rules: dict[str, str], policies: dict[str, None]) -> Round:
+        self.whole.clear()
         try:
             return await self._declare(rules, policies)
         finally:
@@ -163,12 +170,11 @@ class Reconciler:
         """Set or delete the dirty rules in the pipeline, and add their policies to ``policies``."""
         outcome = Round()
         gone: list[str] = []
-        pace, last = Pace(), ""
+        pace = Pace()
         for rule_id, policy in rules.items():
-            if pace.due() or (policy != last and not self.whole.is_set()):
-                self.whole.clear() if policy == last else self.whole.set()
+            if pace.due():
                 await pace.yield_to_loop()
-            last, policies[policy] = policy, None
+            policies[policy] = None
             rule = self._cache.rule(rule_id)
             if rule is None:
                 if rule_id in self._installed or rule_id in self._faulty:
@@ -177,7 +183,6 @@ class Reconciler:
                 gone.append(rule_id)
             elif self._cache.is_realizable(rule):
                 self._set(rule, outcome)
-        self.whole.clear()
         if pace.due():
             await pace.yield_to_loop()
         await self._delete(gone, policies, outcome)

@@ -6,6 +6,9 @@ only give a version to resume from (upstream's controller sends none).
 
 The multiplexed watch carries all kinds in causal order, plus a Marker for each Pod. It can also carry the
 summaries of all Nodes (`apis.controlplane.nodes`), which are kept apart from the other events.
+
+If the controller ends its batches with checkpoints, the reader gets only whole batches, and a stream resumes
+before an incomplete one.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from agent.core.policies.groups import Group, GroupPatch, Object
 from agent.core.policies.objects import Kind, Policy
 from apis import envelope
 from apis.controlplane import nodes
+from apis.controlplane.holds import CHECKPOINT, Checkpoint
 from apis.meta import v1_pb2 as meta_pb
 
 MAX_FRAME = 64 * 1024 * 1024  # bytes; an address group of 100,000 pods has about 8 MB
@@ -78,7 +82,7 @@ class NodeUpdate(msgspec.Struct, frozen=True):
     complete: bool = False
 
 
-Item = Put | Patched | Deleted | Marker | Snapshot
+Item = Put | Patched | Deleted | Marker | Snapshot | Checkpoint
 
 _KINDS = {kind.singular: kind for kind in Kind}
 _PATCHES = {f"{kind.singular}Patch": kind for kind in Kind if kind is not Kind.NETWORK_POLICY}
@@ -91,14 +95,22 @@ class WatchStream:
     """
 
     def __init__(
-        self, kinds: Iterable[Kind], version: str | None = None, known: Mapping[str, Policy] | None = None
+        self,
+        kinds: Iterable[Kind],
+        version: str | None = None,
+        known: Mapping[str, Policy] | None = None,
+        batched: bool = False,
     ) -> None:
-        """Create a decoder. Unchanged policies are taken from ``known`` instead of being decoded again."""
+        """Create a decoder. Unchanged policies are taken from ``known`` instead of being decoded again.
+
+        ``batched`` means that the stream resumes one that had checkpoints.
+        """
         self._known = known
         self.kinds = frozenset(kinds)
-        self.version = version
+        self.version = self._received_version = version
+        self.batched = batched and version is not None
         self._snapshot = None if version is not None else Snapshot(self.kinds)
-        self._held: list[Item] = []  # markers that came before the bookmark
+        self._held: list[Item] = []  # until the first bookmark, or the end of their batch
         self._node_updates: list[NodeUpdate] = []
         self._decoder = envelope.ProtobufWatchDecoder(MAX_FRAME)
 
@@ -117,7 +129,9 @@ class WatchStream:
         try:
             for frame in self._decoder.feed(data):
                 self._event(frame, items)
-        except (envelope.EnvelopeError, wire.WireError) as error:
+                if self.synced and not self._held:
+                    self.version = self._received_version
+        except (envelope.EnvelopeError, wire.WireError, msgspec.DecodeError) as error:
             raise StreamError(f"The controller's stream cannot be decoded: {error}") from error
         return items
 
@@ -131,24 +145,35 @@ class WatchStream:
     def _event(self, frame: envelope.WatchFrame, items: list[Item]) -> None:
         if frame.type == "ERROR":
             raise _error(frame.object)
+        if frame.type == CHECKPOINT:
+            self._checkpoint(msgspec.json.decode(frame.object, type=Checkpoint), items)
+            return
         body = envelope.unwrap(frame.object)
         if frame.type == "MARKER":
             meta = wire.metadata(body.raw)
-            (items if self.synced else self._held).append(Marker(meta.namespace, meta.name, meta.uid))
+            marker = Marker(meta.namespace, meta.name, meta.uid)
+            (items if self.synced and not self._held else self._held).append(marker)
         elif frame.type == "BOOKMARK":
             self._bookmark(wire.metadata(body.raw).resourceVersion, items)
         elif body.kind in (nodes.KIND, nodes.PATCH_KIND):
             self._node_updates.append(_node_update(frame.type, body))
             if self.synced:
-                self.version = wire.metadata(body.raw).resourceVersion
+                self._received_version = wire.metadata(body.raw).resourceVersion
         elif self._snapshot is None:
-            items.append(self._increment(frame.type, body))
+            (self._held if self.batched else items).append(self._increment(frame.type, body))
             # Our controller writes its version into every object: a resumed stream repeats nothing.
-            self.version = wire.metadata(body.raw).resourceVersion or self.version
+            self._received_version = wire.metadata(body.raw).resourceVersion or self._received_version
         elif frame.type == "ADDED":
             put = self._put(body)
             self._snapshot.puts[put.kind, put.value.name] = put
         # Other events before the bookmark concern objects that this Node has not seen, and are ignored.
+
+    def _checkpoint(self, checkpoint: Checkpoint, items: list[Item]) -> None:
+        self.batched = True
+        self._held.append(checkpoint)
+        if self.synced:
+            items.extend(self._held)
+            self._held = []
 
     def _bookmark(self, version: str, items: list[Item]) -> None:
         if self._snapshot is not None:
@@ -157,7 +182,7 @@ class WatchStream:
             self._snapshot, self._held = None, []
             self._node_updates = self._node_updates or [NodeUpdate()]
         if version:
-            self.version = version
+            self._received_version = version
 
     def _increment(self, event: str, body: envelope.Enveloped) -> Item:
         if event == "ADDED" or (event == "MODIFIED" and body.kind in _KINDS):

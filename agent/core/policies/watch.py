@@ -20,7 +20,7 @@ from agent.core.policies.cache import UnknownGroup
 from agent.core.policies.heartbeat import HeartbeatMonitor
 from agent.core.policies.objects import OF_POLICIES, Kind, Policy
 from agent.core.policies.stream import Item, NodeUpdate, Snapshot, StreamError, WatchStream
-from apis.controlplane import nodes
+from apis.controlplane import holds, nodes
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
@@ -99,6 +99,8 @@ class Watcher:
         self._attention = HeartbeatMonitor(heartbeat_timeout)
         self._source: Source | None = None
         self._version: str | None = None
+        self._batched = False
+        self.min_pod_version = 0  # a replica that has not reached it would undo acknowledged changes
         self._open: set[Kind] = set()
         self._trouble = ""
         self.multiplexed: bool | None = None  # None: no controller has answered yet
@@ -149,8 +151,10 @@ class Watcher:
             await self._separate()
 
     async def _multiplexed(self, source: Source) -> None:
-        stream = WatchStream(Kind, self._version, self._known)
-        query = {"nodeName": self._node}
+        stream = WatchStream(Kind, self._version, self._known, self._batched)
+        query = {"nodeName": self._node, holds.PARAMETER: "1"}
+        if self.min_pod_version:
+            query[holds.MIN_VERSION] = str(self.min_pod_version)
         if stream.version is not None:
             query["resourceVersion"] = stream.version
         if self.nodes is not None:
@@ -163,6 +167,7 @@ class Watcher:
             await self._read(source, MULTIPLEXED, query, stream)
         finally:
             self._version = stream.version if stream.synced else None
+            self._batched = stream.batched
 
     async def _separate(self) -> None:
         """Run upstream's separate watches, reopening each as it ends, until one cannot be opened."""

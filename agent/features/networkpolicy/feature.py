@@ -41,6 +41,8 @@ class NetworkPolicies(Feature):
         self._declared = False  # whether the first flows include all policies
         if not agent.settings.external:
             agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
+        programmer = agent.switch.programmer
+        agent.policies.channel.has_stale_rules = lambda: bool(programmer.unclaimed_conjunctions())
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         config, file = agent.settings.config, audit_file(agent.settings)
         percent = config.namespace_limits.packet_in_percent

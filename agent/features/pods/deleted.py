@@ -1,10 +1,14 @@
-"""Deny new connections of Pods that are deleted from the API while their containers still run.
+"""Deny new connections of Pods that are deleted or terminated in the API while their containers still run.
 
-After a forced deletion, no policy selects the Pod, but CNI DEL comes only once kubelet has stopped it.
+CNI DEL comes only once kubelet has stopped such a Pod. The controller keeps it in its groups until this agent
+confirms that it is disconnected. The watch of local Pods does the same without such a controller.
 Established connections continue, so that the Pod can close them.
 """
 
 from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
 
 import msgspec
 
@@ -18,24 +22,39 @@ from agent.datapath.pipeline.building import HIGH
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import PodInterface
-from apis.kubernetes.meta import NamedObject
+from apis.controlplane.holds import Checkpoint, EndedPod
+from apis.kubernetes.core import PodStatus
+from apis.kubernetes.meta import IdentityMeta
 from client.informer import Informer
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
 
 _PRIORITY = HIGH + 200  # above all routes
-_decode = msgspec.json.Decoder(NamedObject).decode
+
+
+class _Pod(msgspec.Struct):
+    metadata: IdentityMeta
+    status: PodStatus = msgspec.field(default_factory=PodStatus)
+
+
+def _uid_unless_ended(raw: bytes | msgspec.Raw) -> str | None:
+    pod = msgspec.json.decode(raw, type=_Pod)
+    return None if pod.status.has_ended else pod.metadata.uid
 
 
 class DeletedPods:
     def __init__(self, agent: Agent) -> None:
         self._agent, self._programmer = agent, agent.switch.programmer
         self._adopted = list(agent.interfaces)  # their Pods can be deleted before the watch begins
-        self._uids = Informer("Pod", lambda raw: _decode(raw).metadata.uid)
+        self._uids = Informer("Pod", _uid_unless_ended)
         self._loop = ReconcileLoop("deleted-pods", self._reconcile, expected=(ProgrammerError,))
         self._uids.on_object(self._on_pod)
         self._uids.on_change(self._loop.trigger_now)
         agent.interfaces.subscribe(self._on_interface)
+        self.synced = asyncio.Event()  # set once the adopted Pods are checked
+        self._channel = agent.policies.channel
+        self._channel.listeners.append(self._on_message)
+        self._channel.still_running = self._still_running
 
     def start(self, supervisor: Supervisor) -> None:
         self._agent.local_pods.add(self._uids)
@@ -47,9 +66,29 @@ class DeletedPods:
             if interface.pod_uid == old_uid != new_uid:
                 self._deny(interface)  # at once, to be in the commit that removes the Pod's rules
 
+    def _on_message(self, message: object) -> None:
+        for pod in message.ended if isinstance(message, Checkpoint) else ():
+            for interface in self._connected(pod):
+                if interface.pod_uid in ("", pod.uid):  # upstream's agent records no UID
+                    self._deny(interface)
+
+    async def _still_running(self, ended: Sequence[EndedPod]) -> tuple[str, ...]:
+        running = tuple(pod.ip for pod in ended if self._connected(pod))
+        if ended:
+            await self._programmer.commit()
+        return running
+
+    def _connected(self, pod: EndedPod) -> list[PodInterface]:
+        return [
+            each
+            for each in self._agent.interfaces.for_pod(pod.namespace, pod.name)
+            if pod.ip in map(str, each.ips) and not self._programmer.flows(f"deleted-pod/{each.name}")
+        ]
+
     def _on_interface(self, change: InterfaceChange) -> None:
         if change.old is not None:
             self._programmer.remove_owner(f"deleted-pod/{change.old.name}")
+            self._channel.acknowledger.trigger()
 
     def _deny(self, pod: PodInterface) -> None:
         flow, new = self._programmer.builder(Category.POD_CONNECTIVITY).flow, m.ct_state("-est-rel")
@@ -58,10 +97,13 @@ class DeletedPods:
             flow(t.L2_FORWARDING_CALC, _PRIORITY, new, m.dl_dst(pod.mac)),
         ]
         self._programmer.set_flows(f"deleted-pod/{pod.name}", drops)
+        self._channel.acknowledger.trigger()
 
     async def _reconcile(self) -> None:
         if self._adopted and self._uids.synced:
             await self._check_adopted()
+        if not self._adopted:
+            self.synced.set()
         await self._programmer.commit()
 
     async def _check_adopted(self) -> None:

@@ -19,6 +19,7 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies.readiness import Readiness
 from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.features.pods.claims import PodClaims
 from agent.features.pods.deleted import DeletedPods
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
@@ -66,6 +67,7 @@ class Pods(Feature):
         if not node.traffic_mode.chained:
             _POOL_METRICS.usage = ipam.usage
             self.metric_collectors = [_POOL_METRICS]
+        self._claims = PodClaims(agent, ipam)
         bridging, pools = agent.find(BridgingProvider), agent.find(IPAMPluginProvider)
         self._attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
             node=node,
@@ -81,6 +83,7 @@ class Pods(Feature):
             pools=bridging.pool_pods if bridging else None,
             policy_wait_timeout=value.policy_wait_timeout,
             disable_tx_checksum_offload=value.disable_tx_checksum_offload,
+            claims=self._claims,
         )
         self._server = CNIServer(
             agent.settings.cni_socket,
@@ -109,6 +112,8 @@ class Pods(Feature):
 
     async def restore(self) -> None:
         await self._server.restore(await self._list())
+        await self._claims.restore()
+        self._deleted = DeletedPods(self.agent)
         self.agent.supervisor.on_close("the CNI server", self._server.stop)
         await self._server.start()
 
@@ -122,7 +127,8 @@ class Pods(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._server.secondary = self.agent.find(SecondaryInterfaces)
-        DeletedPods(self.agent).start(supervisor)
+        self._deleted.start(supervisor)
+        self._claims.start(supervisor)
         self._server.ready.set()
         settings = self.agent.settings
         if (staged := settings.run_dir / CONFLIST).exists():
@@ -132,6 +138,10 @@ class Pods(Feature):
             check = RuntimeCheck(runtime, settings.run_dir)
             self.agent.conditions.append(check.condition)
             supervisor.start("container-runtime", lambda: check.run(self._problem), OnCrash.RESTART)
+
+    async def wait_synced(self) -> None:
+        await self._deleted.synced.wait()
+        await self._claims.wait_synced()
 
     def _problem(self) -> str | None:
         if not self.agent.switch.programmer.has_flows:

@@ -33,8 +33,12 @@ Collected = Callable[[str, Iterable[Mapping[str, Any]]], None]
 """Receives the per-node results of a SupportBundleCollection."""
 
 
-def endpoints(stores: Stores, realization: Realization) -> list[Endpoint]:
+def endpoints(
+    stores: Stores, realization: Realization, on_watch: Callable[[Context, str], None] | None = None
+) -> list[Endpoint]:
+    """Build the endpoints. ``on_watch`` receives each watch of policies, and its Node."""
     policies = StoreEndpoint(resources.NETWORK_POLICIES, stores)
+    policies.on_watch = on_watch
 
     async def status(ctx: Context, namespace: str, name: str, body: Object | None) -> Answer:
         if ctx.http.method == "GET":

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Protocol, TypeVar
 
@@ -77,7 +77,7 @@ class BatchProcessor:
 
     It is the graph's only writer, so queries must go through `ask`. ``apply`` maps each operation kind to a
     function (key, value or None). ``settled`` receives a batch's Pod updates once their effects are
-    published. ``together`` is entered while a batch is being published.
+    published. ``together`` is entered while a batch is being published, and ``finish`` runs last inside it.
     """
 
     def __init__(
@@ -89,7 +89,9 @@ class BatchProcessor:
         publish: Publish,
         settled: Callable[[list[Operation]], None],
         together: Callable[[], AbstractContextManager[None]] = nullcontext,
+        finish: Callable[[Sequence[Change]], Awaitable[None]] | None = None,
     ) -> None:
+        self._finish = finish
         self._graph = graph
         self._queue = queue
         self._inputs = inputs
@@ -141,6 +143,8 @@ class BatchProcessor:
             self._queue.wake.clear()
         # No clients are served yet, so the large initial state can be published as it is computed.
         await self._publish_all(self._graph.steps())
+        if self._finish is not None:
+            await self._finish(())
         self._count_changes(time.perf_counter() - started)
         self.synced.set()
         counts = ", ".join(f"{source.received} {kind}" for kind, source in self._inputs.items())
@@ -155,6 +159,8 @@ class BatchProcessor:
         changes = await self._compute()
         with self._together():
             await self._publish_all(changes)
+            if self._finish is not None:
+                await self._finish(changes)
         await self._report(taken)
         return time.perf_counter() - started
 
@@ -170,7 +176,8 @@ class BatchProcessor:
             except Exception as error:
                 # One failing object must not block the others.
                 logger.exception("Computing %s %s failed", operation.kind, "/".join(operation.key))
-                self._inputs[operation.kind].refused(operation.key, str(error) or type(error).__name__)
+                if operation.kind in self._inputs:
+                    self._inputs[operation.kind].refused(operation.key, str(error) or type(error).__name__)
             else:
                 if operation.kind == "pods" and operation.value is not None:
                     taken.append(operation)

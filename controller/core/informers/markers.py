@@ -47,6 +47,15 @@ class Markers:
                 if len(pods) > self._tidy_at.get(node, _FEW):
                     self._tidy(node)
 
+    def uid(self, node: str, key: Key) -> str:
+        """Return the UID of a Node's Pod. It may be empty for a Pod that is very new, or deleted."""
+        return self._pods.get(node, {}).get(key, "")
+
+    def repeat(self, node: str, key: Key) -> None:
+        """Send a relabelled Pod's marker again, so that its agent defers none of its new policies."""
+        if uid := self.uid(node, key):
+            self._mark(node, *key, uid)
+
     def known(self, node: str) -> Iterator[tuple[str, str, str]]:
         """Prune the Node's deleted Pods, and yield (namespace, name, uid) of the others."""
         self._tidy(node)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from apis.kubernetes.codec import Codec
 from apis.kubernetes.protobuf import ListCodec
-from client.reflector import Handler, Reflector
+from client.reflector import Advance, Handler, Reflector
 from client.resources import Resource
 from client.rest import RestClient
 from client.sharedwatch import FanOutHandler
@@ -76,6 +76,10 @@ class Watches:
         if name in self.applications:
             self.applications[name] = _both(self.applications[name], apply)
 
+    def on_advance(self, resource: Resource, listener: Callable[[Advance], None]) -> None:
+        """Call ``listener`` whenever all of a resource's changes up to some version are queued."""
+        self._of(resource).on_advance = listener
+
     def reflectors(self, client: RestClient) -> dict[str, Reflector]:
         """Return a reflector per resource name, for the caller to run."""
         return {
@@ -95,6 +99,7 @@ class _Consumers:
         self.input: Input | None = None
         self.lists: ListCodec[Any] | None = None
         self.required = False
+        self.on_advance: Callable[[Advance], None] | None = None
 
     def reflector(self, client: RestClient, resource: Resource) -> Reflector:
         handlers: list[Handler] = [table.input for table in self.tables]
@@ -109,6 +114,7 @@ class _Consumers:
             optional=not self.required,
             definition=resource.definition,
         )
+        reflector.on_advance = self.on_advance
         for table in self.tables:
             table.followed(reflector)
         return reflector

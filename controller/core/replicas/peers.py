@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from typing import Final
 
 import msgspec
@@ -17,7 +17,7 @@ from client.reflector import Reflector
 from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
 from client.watch import WatchFrame
-from controller.core.replicas.replication import BEAT, PATH, ReplicatedEntry, ReportReplicator
+from controller.core.replicas.replication import ACKNOWLEDGING, BEAT, PATH, ReplicatedEntry, ReportReplicator
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
@@ -93,6 +93,7 @@ class Peers:
         async with (
             RestClient(endpoint, self._client.user_agent) as client,
             client.stream(PATH, idle_timeout=5 * BEAT) as chunks,
+            AsyncExitStack() as stack,
         ):
             name, rest = "", b""
             async for chunk in chunks:
@@ -104,6 +105,9 @@ class Peers:
                     name = _name(line)
                     if name == self._exchange.name:
                         return False
+                    if not name.endswith(ACKNOWLEDGING):
+                        self._exchange.older_peers.add(name)
+                        stack.callback(self._exchange.older_peers.discard, name)
                     logger.info("Replicating from the replica %s at %s", name, endpoint.url)
                 now = time.monotonic()
                 if now - tried >= TRY_AGAIN:

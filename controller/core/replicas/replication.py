@@ -38,6 +38,7 @@ STUCK: Final = 10.0  # write timeout in seconds
 EARLY: Final = 60.0  # seconds that an entry is deferred while its object is unknown
 MOST_EARLY: Final = 10_000
 LATEST: Final = 1 << 62  # largest valid timestamp; leaves room for increments
+ACKNOWLEDGING: Final = "-a"  # ends the name of a replica that shares its agents' acknowledgements
 
 Key = tuple[str, str]
 
@@ -70,7 +71,8 @@ class ReportReplicator:
     """Exchanges entries with peers. ``name`` identifies this process; names sort by start time."""
 
     def __init__(self) -> None:
-        self.name = f"{int(time.time() * 1000):012x}-{secrets.token_hex(4)}"
+        self.name = f"{int(time.time() * 1000):012x}-{secrets.token_hex(4)}{ACKNOWLEDGING}"
+        self.older_peers: set[str] = set()  # the connected replicas whose agents do not acknowledge
         self.topics: dict[str, Topic] = {}
         self.listeners: list[Callable[[Key], None]] = []  # called for every changed entry
         self.followed = asyncio.Event()  # set when a peer connects

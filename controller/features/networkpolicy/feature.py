@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from apis.controlplane import nodes, reports
+from apis.controlplane import holds, nodes, reports
 from apis.controlplane.records import PolicyRecord
 from apiserver.admission import ALLOWED, Handler
 from apiserver.agentwatch import AgentWatch
@@ -18,6 +18,7 @@ from controller.core.informers.watches import Watches
 from controller.core.providers import PolicyProvider
 from controller.core.status.realization import REALIZED, Realization
 from controller.features.networkpolicy import admission, groups, queries, staging
+from controller.features.networkpolicy.channel import AgentChannels
 from controller.features.networkpolicy.events import FailureEvents
 from controller.features.networkpolicy.metrics import UnrealizedPolicies
 from controller.features.networkpolicy.nodes import NODE_SUMMARIES, NodePublisher
@@ -45,7 +46,9 @@ class NetworkPolicy(Feature, PolicyProvider):
             policies.AGENT_STORES,
             controller.markers.known,
             optional={(nodes.PARAMETER, nodes.FORMAT): NODE_SUMMARIES},
+            checkpoint=controller.checkpoints.of,
         )
+        self._channels = AgentChannels(controller, self._agents)
 
     def add_watches(self, watches: Watches) -> None:
         watches.add(self._nodes.table)
@@ -65,12 +68,12 @@ class NetworkPolicy(Feature, PolicyProvider):
     def serve(self, server: ApiServer) -> None:
         graph, ask = self.controller.graph, self.controller.pump.ask
         for endpoint in (
-            *policies.endpoints(self.controller.stores, self.realization),
+            *policies.endpoints(self.controller.stores, self.realization, self._channels.note_older_agent),
             *groups.endpoints(graph, ask),
         ):
             server.register(endpoint)
         queries.register(server, graph, ask)
-        server.path("/agentwatch", self._agents.serve, long_running=True)
+        server.path(holds.PATH, self._channels.serve, long_running=True)
         server.path(reports.PATH, policies.AgentReports(self.controller.stores, self.realization).serve)
 
     def admit(self, path: str) -> Handler:
@@ -84,9 +87,18 @@ class NetworkPolicy(Feature, PolicyProvider):
     async def _publish_subjects(self) -> None:
         controller = self.controller
         namespace = controller.environment.namespace
-        await SubjectPublisher(controller.leader, namespace, controller.graph, controller.pump.synced).run()
+        with_peers = controller.settings.config.wait_for_other_nodes
+        await SubjectPublisher(
+            controller.leader, namespace, controller.graph, controller.pump.synced, with_peers
+        ).run()
 
     def start(self, supervisor: Supervisor) -> None:
+        checkpoints, claims = self.controller.checkpoints, self.controller.claims
+        supervisor.start("checkpoints", checkpoints.catch_up.run)
+        supervisor.start("ended-pods", checkpoints.tidy.run)
+        supervisor.start("pod-claims", claims.starting.run)
+        supervisor.start("pod-holds", claims.held.run)
+        supervisor.on_close("the agents' channels", self._channels.close)
         supervisor.start("beats", self._agents.beat)
         supervisor.start("node-summaries", self._nodes.run)
         supervisor.start("unrealized-policies", self._unrealized.run)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from itertools import chain
 
 from apis import policy_subjects
 from client.errors import ApiError, ConnectionFailed
@@ -26,7 +27,15 @@ class SubjectPublisher:
     Only the leader calls ``run``. ``synced`` is set once the graph holds all policies.
     """
 
-    def __init__(self, client: RestClient, namespace: str, graph: Graph, synced: asyncio.Event) -> None:
+    def __init__(
+        self,
+        client: RestClient,
+        namespace: str,
+        graph: Graph,
+        synced: asyncio.Event,
+        with_peers: bool = False,
+    ) -> None:
+        self._with_peers = with_peers
         self._client = client
         self._namespace = namespace
         self._graph = graph
@@ -59,7 +68,9 @@ class SubjectPublisher:
         started = time.process_time()
         async for namespace in paced(list(self._changed), SLICE):
             self._changed.discard(namespace)
-            subjects = frozenset([each async for each in paced(self._graph.subjects(namespace), SLICE)])
+            peers = self._graph.peer_subjects(namespace) if self._with_peers else ()
+            found = chain(self._graph.subjects(namespace), peers)
+            subjects = frozenset([each async for each in paced(found, SLICE)])
             if subjects != self._subjects.pop(namespace, frozenset()):
                 self._write_at = 0.0
             if subjects:

@@ -81,7 +81,7 @@ class PolicyStates(Endpoint):
         return (JSON,)
 
     def changed(self, uid: str) -> None:
-        for news in self._watches:
+        for news in self._watches if uid else ():
             news.policies.add(uid)
 
     def published(self, changes: Iterable[Change]) -> None:

@@ -1,0 +1,45 @@
+"""A list in a JSON file of the run directory: ``{"version": 1, "items": [...]}``."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Generic, Literal, TypeVar
+
+import msgspec
+
+from runtime.files import replace_file
+
+T = TypeVar("T")
+
+
+class _Content(msgspec.Struct):
+    version: Literal[1]
+    items: list[Any]
+
+
+class StateFile(Generic[T]):
+    def __init__(self, path: Path, kind: type[T]) -> None:
+        self.path = path
+        self._kind = kind
+        self._writing = asyncio.Lock()
+
+    async def load(self) -> list[T]:
+        """Return the items, or none if the file does not exist. Raises ValueError."""
+        try:
+            content = msgspec.json.decode(await asyncio.to_thread(self.path.read_bytes), type=_Content)
+            return [msgspec.convert(item, self._kind) for item in content.items]
+        except FileNotFoundError:
+            return []
+        except (OSError, ValueError, msgspec.DecodeError, RecursionError) as error:
+            raise ValueError(f"Failed to read {self.path}: {error}") from error
+
+    async def save(self, current: Callable[[], list[T]]) -> list[T]:
+        """Write and return the items that are current when earlier writes have ended. Raises OSError."""
+        async with self._writing:
+            items = current()
+            await asyncio.to_thread(
+                lambda: replace_file(self.path, msgspec.json.encode(_Content(1, items)), 0o600)
+            )
+            return items

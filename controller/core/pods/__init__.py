@@ -1,0 +1,1 @@
+"""Keep policies enforced while Pods start, end and reuse addresses. See README.md."""

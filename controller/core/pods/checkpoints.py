@@ -1,0 +1,202 @@
+"""End each batch with a checkpoint, which tells agents up to which Pod event their policies are current."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence, Set
+from typing import Final
+
+from apis.controlplane.holds import MAX_STUCK_NODES, Checkpoint, Position, version_of
+from apis.controlplane.records import GroupDelta
+from apis.kubernetes.core import Node
+from apis.record import Change
+from apiserver.stores import Stores
+from client.reflector import Advance
+from client.resources import NAMESPACES, NODES, PODS
+from computation.graph import Graph
+from computation.groups import ADDRESS_GROUPS
+from computation.peers import addresses_in, addresses_of, peer_groups
+from controller.core.informers.inputs import Key, Operation
+from controller.core.informers.markers import Markers
+from controller.core.informers.watches import Watches, name_of
+from controller.core.pods.progress import Progress
+from controller.core.pods.stale import Removal, StaleAddresses
+from controller.core.pods.tracker import Batch, PodTracker
+from runtime.loopclock import loop_time
+from runtime.pace import UrgentPace, paced
+from runtime.workqueue import ReconcileLoop
+
+STUCK_AFTER: Final = 5.0  # seconds that a Node's ended Pod may delay ``Position.settled``
+NAMESPACE_TIMEOUT: Final = 30.0  # seconds that a missing Namespace may delay ``Position.version``
+CATCH_UP_RATE: Final = 500  # checkpoints a second for the Nodes that no batch has affected
+TIDY_PERIOD: Final = 5.0  # seconds
+
+_ADVANCE, _RELEASE = "pod-version", "pod-release"  # kinds of operation
+
+
+class Checkpoints:
+    """Create it before any other consumer of Pods: it puts the tracker between their watch and the graph."""
+
+    def __init__(
+        self, graph: Graph, stores: Stores, watches: Watches, markers: Markers, progress: Progress
+    ) -> None:
+        self._graph = graph
+        self._stores = stores
+        self._queue = watches.queue
+        self._markers = markers
+        self.progress = progress
+        self.pods = PodTracker(graph, progress, markers.uid)
+        self.stale = StaleAddresses(progress)
+        self.current = Checkpoint()  # of the last published batch
+        self._frame = self.current.frame()
+        # Called after each batch, with the Nodes whose Pods have changed addresses.
+        self.listeners: list[Callable[[Set[str]], None]] = []
+        self._listed = False  # the current batch ends a list of Pods
+        self._sent: dict[str, Position] = {}
+        self._deleted_nodes: set[str] = set()
+        self.catch_up = ReconcileLoop("checkpoints", self._catch_up, debounce=0.1, at_start=False)
+        self.tidy = ReconcileLoop("ended-pods", self._tidy, resync=TIDY_PERIOD)
+        watches.on_advance(PODS, self._queue_advance)
+        watches.also(NODES, self._node_changed)
+        watches.applications[name_of(PODS)] = self.pods.pod_changed
+        watches.applications[name_of(NAMESPACES)] = self.pods.namespace_changed
+        watches.applications[_ADVANCE] = self._advance
+        watches.applications[_RELEASE] = lambda key, _: self.pods.release_disconnected(key[1])
+        progress.acknowledged.listeners.append(self._release_if_disconnected)
+
+    def of(self, node: str) -> bytes:
+        """Return the encoded checkpoint for a Node's stream."""
+        if not (lingering := self.pods.lingering.get(node)):
+            return self._frame
+        ended = tuple(each.pod for each in lingering.values())
+        return Checkpoint(self.current.position, self.current.min_version, ended).frame()
+
+    # --- inputs ---
+
+    def _queue_advance(self, advance: Advance) -> None:
+        """Queue the Pod watch's version behind the events that lead up to it."""
+        self._queue.put(Operation(_ADVANCE, ("", ""), advance))
+
+    def _advance(self, _: Key, advance: Advance) -> None:
+        version = version_of(advance.version)
+        if version < self.pods.version:  # etcd was restored from a backup
+            self.stale.clear()
+            for node, last in list(self.progress.acknowledged.values.items()):
+                if last is not None:
+                    self.progress.forget(node)
+        self.pods.advance(version)
+        self._listed |= advance.listed
+        if not advance.listed:
+            self.pods.newest = version
+
+    def _node_changed(self, key: Key, node: Node | None) -> None:
+        self.pods.addresses.node_changed(key[1], node)
+        if node is None:
+            self._deleted_nodes.add(key[1])
+            self.pods.release_disconnected(key[1])
+        else:
+            self._deleted_nodes.discard(key[1])
+
+    def _release_if_disconnected(self, node: str) -> None:
+        if self.pods.disconnected(node):
+            self._queue.put(Operation(_RELEASE, ("", node), None))
+
+    # --- the end of a batch ---
+
+    async def finish(self, changes: Sequence[Change]) -> None:
+        """Send a checkpoint to the Nodes that the published batch concerns."""
+        batch, self.pods.batch = self.pods.batch, Batch()
+        if self._listed:
+            self._listed = False
+            self.stale.assume_all(self.pods.version, self._stores.spanned_nodes(ADDRESS_GROUPS))
+        await self._record_removals(changes, batch)
+        async for key in paced(batch.relabelled):
+            if (endpoint := self._graph.pod(*key)) is not None:
+                self._markers.repeat(endpoint.node, key)
+        nodes = self._stores.take_notified_nodes() | batch.nodes
+        # A claim waits for these Nodes, even if their groups already have the address.
+        spans: dict[str, frozenset[str]] = {}
+        async for key in paced(batch.announced):
+            if (endpoint := self._graph.pod(*key)) is not None:
+                nodes.add(endpoint.node)
+                spans |= peer_groups(endpoint)
+                for address in addresses_of(endpoint):
+                    nodes.update(*(behind for _, behind in self.stale.groups(address)))
+        nodes.update(*spans.values())
+        previous, position = self.current.position, self._position()
+        self.current = Checkpoint(position, min(self.pods.newest, position.version))
+        self._frame = self.current.frame()
+        pace = UrgentPace()
+        for node in nodes:
+            self._send(node)
+            if pace.due():
+                await pace.yield_to_loop()
+        if position != previous:
+            self.catch_up.trigger()
+        for node in batch.nodes:  # its agent may have acknowledged to a faster replica
+            self._release_if_disconnected(node)
+        for listener in self.listeners:
+            listener(batch.nodes)
+
+    async def _record_removals(self, changes: Sequence[Change], batch: Batch) -> None:
+        # The cause need not be a Pod event, so only the next one proves that a Node has this batch.
+        unreleased = max(self.pods.version, self.pods.newest) + 1, ""
+
+        def record(addresses: list[bytes], group: str, span: frozenset[str]) -> None:
+            for address in addresses:
+                version, home = batch.released.get(address, unreleased)
+                self.stale.add(address, group, Removal(version, span, home))
+
+        async for change in paced(changes):
+            old, delta = change.old, change.delta
+            if change.resource == ADDRESS_GROUPS and old and old.span and isinstance(delta, GroupDelta):
+                async for member in paced(delta.removed):
+                    record(addresses_in(member.encoded), old.name, old.span)
+        async for endpoint in paced(batch.withdrawn):  # another replica may have published it
+            for group, span in peer_groups(endpoint).items():
+                record(addresses_of(endpoint), group, span)
+
+    def _position(self) -> Position:
+        now, version = loop_time(), self.pods.version
+        for key, (announced, since) in list(self.pods.without_namespace.items()):
+            if self._graph.has_namespace(key[0]) or now > since + NAMESPACE_TIMEOUT:
+                del self.pods.without_namespace[key]
+            else:
+                version = min(version, max(0, announced - 1))
+        settled, stuck = version, list[str]()
+        for node, pods in self.pods.lingering.items():
+            oldest = min(pods.values(), key=lambda each: each.after)
+            if now > oldest.since + STUCK_AFTER and len(stuck) < MAX_STUCK_NODES:
+                stuck.append(node)
+            else:
+                settled = min(settled, oldest.after)
+        return Position(version, settled, tuple(stuck))
+
+    def _send(self, node: str) -> None:
+        if self._stores.checkpoint(node, self.of(node)):
+            self._sent[node] = self.current.position
+
+    # --- background work ---
+
+    async def _catch_up(self) -> None:
+        """Bring the other Nodes' positions up to date, so that their stale addresses can be forgotten."""
+        nodes = self._stores.checkpointed_nodes()
+        self._sent = {node: self._sent[node] for node in nodes if node in self._sent}
+        for number, node in enumerate(nodes, 1):
+            await self._stores.whole()
+            if self._sent.get(node) != self.current.position:
+                self._send(node)
+            if number % 50 == 0:
+                await asyncio.sleep(50 / CATCH_UP_RATE)
+
+    async def _tidy(self) -> None:
+        async for node in paced(list(self.pods.lingering)):
+            self._release_if_disconnected(node)
+        if self._position() != self.current.position:  # a timeout has passed, so run a batch
+            self._queue.put(Operation(_RELEASE, ("", ""), None))
+        spanned = self._stores.spanned_nodes(ADDRESS_GROUPS)
+        for node in self._deleted_nodes - self.progress.connected - spanned:
+            self._deleted_nodes.remove(node)
+            self.progress.forget(node)
+            self.pods.forget_node(node)
+        await self.stale.prune(spanned)
