@@ -7,7 +7,7 @@ policy once.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import DEFAULT_PRIORITY
@@ -209,34 +209,38 @@ class NativePolicies:
     def subjects(self) -> Iterator[Subject]:
         """Yield selectors for the Pods that tiered policies apply to, skipping staged policies."""
         for policy in list(self._policies.values()):
-            if policy.staged:
-                continue
-            for target in policy.draft.targets or [
-                each for rule in policy.draft.rules for each in rule.targets
-            ]:
-                selected = (
-                    list(self.groups.selected(target.key, TARGETS)) if isinstance(target, Named) else [target]
-                )
-                for each in selected:
-                    if each.nodes is None and each.entities is None and not each.service:
-                        # A namespaced policy never applies elsewhere, whatever its Group selects.
-                        namespace = policy.source.namespace or each.namespace
-                        yield Subject(namespace, str(each.namespaces or ""), str(each.pods or ""))
+            if not policy.staged:
+                per_rule = [each for rule in policy.draft.rules for each in rule.targets]
+                yield from self._pod_targets(policy, policy.draft.targets or per_rule)
+
+    def _pod_targets(self, policy: NativePolicy, targets: Iterable[Target]) -> Iterator[Subject]:
+        for target in targets:
+            selected = (
+                list(self.groups.selected(target.key, TARGETS)) if isinstance(target, Named) else [target]
+            )
+            for each in selected:
+                if each.nodes is None and each.entities is None and not each.service:
+                    # A namespaced policy never applies elsewhere, whatever its Group selects.
+                    namespace = policy.source.namespace or each.namespace
+                    yield Subject(namespace, str(each.namespaces or ""), str(each.pods or ""))
 
     def peer_subjects(self) -> Iterator[Subject]:
         """Yield selectors for the Pods that enforced rules may deny as peers, and whether any allows Pods."""
         for policy in list(self._policies.values()):
             for rule in policy.draft.rules if not policy.staged else ():
-                peers = list(self._pod_peers(rule))
+                peers = list(self._pod_peers(policy, rule))
                 if peers and rule.action not in ("Drop", "Reject"):
                     yield ALLOWED_PEERS
                 if rule.action != "Allow" or rule.layer7:
                     yield from (each.as_peer() for each in peers)
 
-    def _pod_peers(self, rule: Rule) -> Iterator[Subject]:
+    def _pod_peers(self, policy: NativePolicy, rule: Rule) -> Iterator[Subject]:
         for near in rule.near:
-            if near.entities is None:
-                yield Subject("", ",".join(near.labels), str(near.pods or ""))
+            if near.entities is not None:
+                continue
+            targets = self._pod_targets(policy, policy.draft.targets or rule.targets)
+            for scope in [Subject("", ",".join(near.labels))] if near.labels else targets:
+                yield scope._replace(pod_selector=str(near.pods or ""))
         for other in rule.others:
             for each in list(self.groups.selected(other.key)) if isinstance(other, Named) else [other]:
                 if isinstance(each, Selected) and each.nodes is None and each.entities is None:

@@ -28,6 +28,7 @@ from controller.core.pods.checkpoints import Checkpoints
 # Holds become coarser beyond these sizes, so that neither an outage nor one team's rules fill a switch.
 MAX_PRECISE_NODES: Final = 16
 MAX_PORTS: Final = 4  # ranges for one address
+MAX_FORWARDED_PORTS: Final = 64  # ranges for a Node
 MAX_NETWORKS: Final = 20_000  # for one Pod; beyond this it does not start
 
 # The default ranges of NodePorts and NodePortLocal, at which a Node forwards connections to its Pods.
@@ -167,6 +168,8 @@ class HoldPlanner:
         for (outgoing, network), ports in sorted(by_network.items()):
             precise = _ALL_TRAFFIC not in ports and len(ports) <= MAX_PORTS
             networks[outgoing, tuple(sorted(ports)) if precise else ()].append(network)
+        if len(forwarded) > MAX_FORWARDED_PORTS:
+            forwarded = {Ports(each.protocol, 0, 65535) for each in forwarded}
         for address in self._node_addresses(node) if forwarded else ():
             networks[True, tuple(sorted(forwarded))].append(str(from_bytes(address)))
         return [Hold(node, outgoing, tuple(some), ports) for (outgoing, ports), some in networks.items()]
