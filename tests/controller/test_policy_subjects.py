@@ -15,6 +15,7 @@ from agent.core.policies.readiness import PolicyReadiness
 from apis import policy_subjects
 from apis.policy_subjects import Subject
 from client.resources import CONFIG_MAPS, EGRESSES, NETWORK_POLICIES
+from computation.peers import peer_groups, peer_rules
 from tests.agent.policies.test_disk import policy as stored_policy
 from tests.computation.meanings import SERVICE_ACCOUNT
 from tests.computation.test_generated_sets import ADDRESSES, KEYS, Cluster
@@ -48,6 +49,26 @@ def test_the_subjects_select_the_pods_that_the_oracle_applies_policies_to(seed):
                 assert any(each.selects(key[0], home, labels) for each in subjects) == (key in applied)
 
 
+@pytest.mark.parametrize("seed", range(10))
+def test_the_peer_subjects_select_every_pod_that_could_need_a_hold(seed):
+    cluster = Cluster()
+    graph, oracle = cluster.world.graph, cluster.world.oracle
+    for step in NativeGenerator(seed, policysets.World(ADDRESSES), dual=False).generate().steps:
+        for operation in step:
+            cluster.operate(operation)
+        subjects = {each for name in (None, *oracle.namespaces) for each in graph.peer_subjects(name)}
+        peers = policy_subjects.denied_peers(policy_subjects.decode(policy_subjects.encode(subjects)))
+        rules = [rule for policy in graph.policies() for rule in peer_rules(policy.body)]
+        for key in KEYS:
+            endpoint, home = graph.pod(*key), oracle.namespaces[key[0]]["metadata"]["labels"]
+            matching = [rule for rule in rules if rule.groups & peer_groups(endpoint).keys()]
+            if any(rule.may_deny for rule in matching):
+                assert any(each.selects(key[0], home, endpoint.label_set.labels) for each in peers)
+            if any(rule.may_allow for rule in matching):
+                assert policy_subjects.ALLOWED_PEERS in subjects
+            assert not any(each.selects(key[0], home, {}) for each in subjects), "older agents skip them"
+
+
 def test_a_namespace_with_too_many_selectors_widens_only_its_own():
     generator = random.Random(1)
     many = {Subject("big", "", f"id={generator.randbytes(30).hex()}") for _ in range(35_000)}
@@ -65,9 +86,9 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
         on_node = []
         gate = OfflineGate(plane.kube, "kube-system", readiness, lambda: on_node)
 
-        async def waits(name):
+        async def waits(name, fresh=True):
             try:
-                await gate.check("default", name, f"uid-{name}")
+                await gate.check("default", name, f"uid-{name}", fresh)
             except CNIError as error:
                 return str(error)
             return ""
@@ -76,7 +97,7 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
             return not await waits(name)
 
         await plane.create(node("n1"))  # the Pods of an unknown Node are deleted after 40 s
-        for name in ("web", "other", "billing"):
+        for name in ("web", "other", "billing", "job"):
             manifest = pod(name, "n1")
             manifest["metadata"] |= {"namespace": "default", "labels": {"app": name}}
             await plane.create(manifest)
@@ -103,7 +124,18 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
             await plane.kube.patch(EGRESSES.path("billing"), {"spec": {"strictEnforcement": strict}})
             await eventually(partial(check, "billing"), "the Egress is published", ignoring=API_ERRORS)
 
+        assert not await waits("other", fresh=False), "no rule allows Pods by their addresses"
+        web, job, other = (
+            [{"podSelector": {"matchLabels": {"app": app}}}] for app in ("web", "job", "other")
+        )
+        rules = [{"action": "Drop", "from": job}, {"action": "Allow", "from": other}]
+        spec = {"priority": 1, "appliedTo": web, "ingress": rules}
+        await plane.create(policy | {"apiVersion": "crd.antrea.io/v1beta1", "spec": spec})
+        await eventually(lambda: waits("job"), "the peers are published", ignoring=API_ERRORS)
+
         await plane.kill("controller")
+        assert "can deny traffic" in await waits("job")
+        assert "for an earlier Pod" in await waits("other", fresh=False)
         assert "a strict Egress" in await waits("billing")
         assert "a network policy selects it" in await waits("web")
         assert "has no Pod unknown" in await waits("unknown")

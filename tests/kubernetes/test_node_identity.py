@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from agent.core.nodes import objects
 from agent.features.nodeportlocal.annotation import KEY as NODE_PORT_LOCAL
 from agent.features.secondarynetwork.pods import NETWORK_STATUS
+from apis.announcements import Announcement
 from apis.antrea.traceflows import NAMESPACE_LABEL
 from apis.ipsec import SIGNER, USAGE
 from apis.multicluster import names
@@ -257,6 +258,19 @@ async def test_an_agent_cannot_change_labels_addresses_or_other_annotations(node
         (pod, annotated("owner")),
     ):
         assert "only the annotations that agents set" in await nodes.write("PATCH", path, patch)
+
+
+async def test_an_agent_announces_addresses_only_for_its_pods(nodes: Nodes) -> None:
+    async def write(pod: str, *added: Any, **fields: Any) -> str:
+        path = PODS.path(pod, "kube-system", "status")
+        conditions = (await nodes.plane.json(path))["status"].get("conditions", [])
+        return await nodes.write("PATCH", path, {"status": {"conditions": [*added, *conditions], **fields}})
+
+    announced = Announcement(("192.0.2.2",)).condition()
+    assert await write("one", announced) == ALLOWED
+    assert "of another Node" in await write("two", announced)
+    assert "may change only" in await write("one", announced, {"type": "example.com/Gate", "status": "True"})
+    assert "may change only" in await write("one", announced, phase="Failed")
 
 
 async def test_an_agent_writes_only_its_own_info_and_events(nodes: Nodes) -> None:

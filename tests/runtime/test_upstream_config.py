@@ -51,7 +51,7 @@ OTHER_KEYS = {
     """,
     CONTROLLER: """
         apiAddress egressAWS leaderElection maxConnections maxConnectionsPerAddress namespaceLimits runDir
-        legacyCRDMirroring featureGates
+        waitForOtherNodes legacyCRDMirroring featureGates
     """,
     AGGREGATOR: """
         certificateDir clientConnection correlationTimeout flowStore flowStreamService.requireAuthentication

@@ -191,7 +191,7 @@ async def test_the_state_is_programmed_and_reported(server: FakeController, agen
     await eventually(lambda: len(server.reports) == 2)
     assert agent.names == {"p1", "p2"}
     assert agent.datapath.commits == 1  # the whole snapshot is one commit
-    assert server.requests == [(MUX, {"nodeName": "n1"})]
+    assert server.requests == [(MUX, {"nodeName": "n1", "checkpoints": "1"})]
     by_name = {report.metadata.name: report for report in server.reports}
     assert [(n.nodeName, n.generation, n.realizationFailure) for n in by_name["p2"].nodes] == [
         ("n1", 7, False)
@@ -249,7 +249,7 @@ async def test_watch_resumes_from_the_last_version_when_the_stream_ends(
     server.send(MUX, policy("p2", version="101"), None)
     await eventually(lambda: len(server.requests) == 2)
     assert server.request_times == pytest.approx([0, 1.1])
-    assert server.requests[1] == (MUX, {"nodeName": "n1", "resourceVersion": "101"})
+    assert server.requests[1] == (MUX, {"nodeName": "n1", "checkpoints": "1", "resourceVersion": "101"})
     await eventually(lambda: server.open.get(MUX))
     server.send(MUX, deleted(NP, "p1", "102"))
     await eventually(lambda: agent.names == {"p2"})
@@ -278,7 +278,7 @@ async def test_watch_requests_the_full_state_after_a_stream_error(
     server.send(MUX, trouble)
     await eventually(lambda: agent.names == {"p2"})
     assert server.request_times == pytest.approx([0, 1.1])
-    assert server.requests[-1] == (MUX, {"nodeName": "n1"})
+    assert server.requests[-1] == (MUX, {"nodeName": "n1", "checkpoints": "1"})
 
 
 @pytest.mark.usefixtures("virtual_time", "no_jitter")
@@ -627,7 +627,9 @@ async def test_watch_fails_over_from_a_silent_controller_and_stays_with_a_health
             await asyncio.sleep(0.1)
         assert left == pytest.approx([0.52])  # the heartbeat timeout and its grace period
         assert living.request_times == pytest.approx([0.62])
-        assert [query for _, query in living.requests] == [{"nodeName": "n1", "beats": "1"}]
+        assert [query for _, query in living.requests] == [
+            {"nodeName": "n1", "checkpoints": "1", "beats": "1"}
+        ]
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -648,7 +650,7 @@ async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
         with pytest.raises(RuntimeError):
             async with asyncio.timeout(60):
                 await watcher.run()
-    assert [query for _, query in server.requests] == [{"nodeName": "n1"}] * 2
+    assert [query for _, query in server.requests] == [{"nodeName": "n1", "checkpoints": "1"}] * 2
 
 
 @pytest.mark.usefixtures("virtual_time", "no_jitter")
@@ -671,6 +673,6 @@ async def test_the_watch_resumes_with_fewer_heartbeats_once_many_nodes_are_liste
         await asyncio.gather(task, return_exceptions=True)
     assert server.request_times == pytest.approx([0, 0.1])  # before any heartbeat timeout
     assert [query for _, query in server.requests] == [
-        {"nodeName": "n1", "beats": "1"},
-        {"nodeName": "n1", "beats": "1", "beatFactor": "10", "resourceVersion": "100"},
+        {"nodeName": "n1", "checkpoints": "1", "beats": "1"},
+        {"nodeName": "n1", "checkpoints": "1", "beats": "1", "beatFactor": "10", "resourceVersion": "100"},
     ]
