@@ -240,8 +240,8 @@ class AgentConfig(DaemonConfig):
     """How long, in seconds, the setup of a new Pod waits for its policies to be realized. After that, the
     container runtime must retry."""
     new_pods_without_controller: Annotated[str, spellings(*NEW_POD_ACTIONS)] = "Wait"
-    """What a new Pod that a policy selects does while no controller is reachable: `Wait`, or `Start`
-    **without its policies and Egresses**."""
+    """What a new Pod does while no controller is reachable, if a policy selects it or may treat it wrongly as
+    a peer: `Wait`, or `Start` **without its policies and Egresses**."""
     packet_capture: PacketCapture = field(default_factory=PacketCapture)
     """Storage for the files of [packet captures](docs/tasks/packetcapture.md)."""
     allow_tunnel_packets_from_pods: bool = False
