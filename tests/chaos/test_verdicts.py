@@ -111,8 +111,7 @@ def test_the_report_keeps_all_violations_and_counts_exceptions(tmp_path: pathlib
         (Symptom.BROKEN, {"pods": {"node-2"}}, {"power-off", "reboot", "drain", *REGISTRATIONS}),
         (Symptom.BROKEN, {"addressed": "node-2"}, {"power-off", *NODE_CHANGES}),
         (Symptom.BROKEN, {"transit": "node-2"}, {"power-off", "reboot"}),
-        (Symptom.LEAK, {"peer": "node-2"}, {"reboot", "drain", *REGISTRATIONS}),
-        (Symptom.LEAK, {"pods": {"node-2"}, "peer": "node-3"}, set()),
+        (Symptom.LEAK, {"pods": {"node-2"}}, set()),
     ],
 )
 def test_a_nodes_role_in_the_path_limits_the_exceptions(
@@ -124,7 +123,7 @@ def test_a_nodes_role_in_the_path_limits_the_exceptions(
 
 @pytest.mark.parametrize("symptom", Symptom)
 def test_a_cordon_explains_nothing(symptom: Symptom) -> None:
-    route = Route(frozenset(NODES), ~Needs.NOTHING, "node-2", frozenset(NODES), "node-2", "node-2")
+    route = Route(frozenset(NODES), ~Needs.NOTHING, "node-2", frozenset(NODES), "node-2")
     assert exception_for(symptom, route, [Fault("cordon", "node-2")]) is None
 
 

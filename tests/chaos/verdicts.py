@@ -46,7 +46,6 @@ class Route:
     transit: str = ""  # the node with the Egress IP or the NodePort
     pods: frozenset[str] = frozenset()  # the nodes with a Pod at an end of the path
     addressed: str = ""  # the node whose own address is part of the connections
-    peer: str = ""  # the node of the Pod that a rule on another node denies by its address
     endpoint: str = ""  # the node of the Pod behind a Service
 
 
@@ -104,8 +103,6 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
     needs = route.needs
     if symptom is Symptom.LEAK and fault.kind == "reboot" and Needs.NODE_POLICY in needs:
         return "a node boots without nftables rules"
-    if symptom is Symptom.LEAK and fault.replaces_pods and fault.host == route.peer:
-        return "other nodes learn a new Pod's address from its status"
     if fault.kind == "rollback" and Needs.STRICT_EGRESS in needs and fault.host in route.pods:
         return "the older release ignores strictEnforcement"
     if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):

@@ -166,18 +166,10 @@ def _paths(
         via: tuple[str, int] | None = None,
         transit: str = "",
         addressed: str = "",
-        peer: str = "",
     ) -> Path:
         nodes = frozenset(PODS.get(end, end) for end in (source, server, transit) if end)
         pods = frozenset(PODS[end] for end in (source, server) if end in PODS)
-        route = Route(
-            nodes,
-            needs | Needs.UNDERLAY if len(nodes) > 1 else needs,
-            transit,
-            pods,
-            addressed,
-            PODS.get(peer, ""),
-        )
+        route = Route(nodes, needs | Needs.UNDERLAY if len(nodes) > 1 else needs, transit, pods, addressed)
         if via and Needs.MULTICAST not in needs:
             route = replace(route, endpoint=PODS[server])
         return Path(name, ends[source], ends[server], port, route, via)
@@ -212,11 +204,11 @@ def _paths(
     denied = [
         path("NetworkPolicy", "db", "web", 81),
         path("NetworkPolicy behind a Service", "client", "web", 81, via=(CLUSTER_IP, 81)),
-        path("Antrea ClusterNetworkPolicy", "client", "db", 81, peer="client"),
+        path("Antrea ClusterNetworkPolicy", "client", "db", 81),
         path("Antrea NetworkPolicy", "client", "billing", 82),
         path("AdminNetworkPolicy", "billing", "client", 83),
-        path("BaselineAdminNetworkPolicy", "billing", "db", 84, peer="db"),
-        path("ClusterNetworkPolicy", "db", "billing", 85, peer="db"),
+        path("BaselineAdminNetworkPolicy", "billing", "db", 84),
+        path("ClusterNetworkPolicy", "db", "billing", 85),
         path("Node policy", "outside", "node-2", 86, Needs.NFTABLES | Needs.NODE_POLICY),
         path("address without an allowed name", "crawler", "billing", 80),
         replace(path("denied URL", "client", "api", 80, Needs.SURICATA), url="/private"),
