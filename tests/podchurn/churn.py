@@ -21,6 +21,7 @@ from client.errors import ApiError
 from client.resources import CLUSTER_POLICIES, EVENTS, PODS
 from client.rest import MERGE_PATCH
 from lab.apply import Applier
+from lab.nodes import netns
 from tests.podchurn import policies
 from tests.podchurn.mesh import Mesh, Pod
 from tests.podchurn.policies import BLUE, CLIENT, GREEN, JOB, NAMESPACE, SERVER, STRANGER
@@ -40,10 +41,11 @@ class Outage:
     restarted: tuple[str, ...] = ()  # after an old client has ended, and again when the new Pods run
     killed: tuple[str, ...] = ()  # one of them at a random moment of each Pod's start
     slow: tuple[str, ...] = ()  # paused for a part of the wait for other Nodes
+    unplugged: bool = False  # the old client loses its veth, but its status keeps the address
 
     @property
     def is_healthy(self):
-        return not (self.stopped or self.paused or self.killed)
+        return not (self.stopped or self.paused or self.restarted or self.killed)
 
 
 OUTAGES = {
@@ -55,6 +57,7 @@ OUTAGES = {
     "no controller": Outage(stopped=(CONTROLLERS,)),
     "ended Pods run on": Outage(paused=(KUBELET,)),
     "ended Pods run on without their agent": Outage(paused=(KUBELET,), stopped=(HOME,)),
+    "a Pod runs on without its address": Outage(unplugged=True, restarted=(HOME,)),
     "kills": Outage(killed=(HOME, FAR, CONTROLLERS)),
 }
 
@@ -65,7 +68,7 @@ class Churn:
         self._random = random.Random(seed)
         self._numbers = itertools.count(1)
         self._live: list[Pod] = []
-        self._failed: list[Pod] = []
+        self._to_delete: list[Pod] = []  # after the outage
         self._first_connections = []  # of the Pods that started in a healthy cluster
         self._outage = Outage()
         self._home = self._far = ""
@@ -95,7 +98,7 @@ class Churn:
         await self._signal("SIGSTOP", outage.paused)
         try:
             await self._start(JOB)
-            await self._end(old[CLIENT])
+            await (self._unplug if outage.unplugged else self._end)(old[CLIENT])
             await self._restart(outage.restarted)
             strangers = [await self._start(STRANGER)]
             strangers.append(await self._start(STRANGER, await self._end(old[JOB])))
@@ -171,12 +174,17 @@ class Churn:
         self._live.remove(pod)
         if how == "fail":
             await self._client.patch(f"{path}/status", {"status": {"phase": "Failed"}}, MERGE_PATCH)
-            self._failed.append(pod)
+            self._to_delete.append(pod)
         else:
             await self._delete(pod, 0 if how == "force" else 30)
         if not runs_on:
             await self._until(lambda: pod not in self._mesh.sandboxes, f"{pod} ends")
         return pod.name if how == "force" and self._random.random() < 0.5 else None
+
+    async def _unplug(self, pod):
+        await netns.batch(self._mesh.sandboxes[pod].netns, "link delete eth0")
+        self._live.remove(pod)
+        self._to_delete.append(pod)
 
     async def _delete(self, pod, seconds):
         options = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": seconds}
@@ -231,8 +239,8 @@ class Churn:
     async def _recover(self):
         """Wait until exactly the live Pods run, and every allowed path works."""
         mesh = self._mesh
-        while self._failed:
-            await self._delete(self._failed.pop(), 0)
+        while self._to_delete:
+            await self._delete(self._to_delete.pop(), 0)
         await self._until(
             lambda: [str(each) for each in set(mesh.sandboxes) ^ set(self._live)],
             "only the live Pods run",

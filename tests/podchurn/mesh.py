@@ -20,7 +20,8 @@ from typing import NamedTuple
 from lab.nodes import netns
 from tests.podchurn.policies import PORTS, is_allowed
 
-INTERVAL = 0.04  # seconds between rounds
+MIN_INTERVAL = 0.04  # seconds between rounds
+PROCESSOR_SHARE = 0.2  # a slow machine has fewer rounds
 SOURCE_PORTS = range(10_000, 60_000)
 
 
@@ -104,11 +105,14 @@ class Mesh:
 
     def _run(self):
         try:
-            while not self._stopped.wait(INTERVAL):
+            cost = 0.0
+            while not self._stopped.wait(max(MIN_INTERVAL, cost / PROCESSOR_SHARE)):
+                began = time.thread_time()
                 self._receive()
                 self._follow_kubelets()
                 self._send()
                 self.rounds += 1
+                cost = time.thread_time() - began
             self._receive()
         finally:
             for each in self.sandboxes.values():
