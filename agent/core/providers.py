@@ -15,7 +15,7 @@ import msgspec
 from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.requests import Request
 from agent.net.model import IPAddress, PolicyRule
-from apis.antrea import pathmtu
+from apis.antrea import heldpods, pathmtu
 from apiserver.diagnostics.bundles import SupportBundles
 
 
@@ -105,6 +105,12 @@ class PathMTUProvider(ABC):
     @abstractmethod
     def mtu_report(self) -> pathmtu.Report:
         """Return the latest measurements of the paths to other Nodes."""
+
+
+class HoldProvider(ABC):
+    @abstractmethod
+    def hold_report(self) -> heldpods.Report:
+        """Return this Node's held Pods, and the Nodes that cause their holds."""
 
 
 class RuleCounters(ABC):

@@ -11,7 +11,7 @@ from functools import partial
 from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden
-from antctl.health import components, pathmtu
+from antctl.health import components, holds, pathmtu
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
     AGENT,
@@ -71,6 +71,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     if policies:  # and the other checks that must not fail an installation
         checks["Path MTU"] = pathmtu.between_nodes
         checks["Policies"] = partial(components.policies, unmoved=unmoved)
+        checks["New Pods"] = holds.check
         checks["Feature gates"] = components.feature_gates
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
     if trace:

@@ -7,7 +7,7 @@ from typing import Any
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
-from agent.core.providers import PathMTUProvider, SupportBundleProvider
+from agent.core.providers import HoldProvider, PathMTUProvider, SupportBundleProvider
 from agent.datapath.node_ovs_info import port_uuid, transport_info
 from agent.features.localapi.bundles import support_bundles
 from agent.features.localapi.info import AgentInfo, InfoWriter, Sources
@@ -96,8 +96,9 @@ class LocalAPI(Feature, SupportBundleProvider):
             tuple(self.agent.settings.config.egress.except_cidrs),
         )
         path = packet_path(self.agent.settings, node)
-        mtu, local = self.agent.find(PathMTUProvider), self.agent.local_addresses
+        agent = self.agent
+        mtu, local, holds = agent.find(PathMTUProvider), agent.local_addresses, agent.find(HoldProvider)
         writer = InfoWriter(
-            self.agent.kube, self._info, node.name, lambda: self.agent.api.certificate, nat, path, mtu, local
+            agent.kube, self._info, node.name, lambda: agent.api.certificate, nat, path, mtu, local, holds
         )
         supervisor.start("agent-info", writer.run)

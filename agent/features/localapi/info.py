@@ -11,10 +11,10 @@ import msgspec
 
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
-from agent.core.providers import PathMTUProvider
+from agent.core.providers import HoldProvider, PathMTUProvider
 from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
-from apis.antrea import packetpath, pathmtu, sourcenat
+from apis.antrea import heldpods, packetpath, pathmtu, sourcenat
 from apis.antrea.agentinfos import AgentCondition
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
@@ -128,11 +128,13 @@ class InfoWriter:
         path: packetpath.PacketPath | None = None,
         mtu: PathMTUProvider | None = None,
         local: LocalAddresses | None = None,
+        holds: HoldProvider | None = None,
     ) -> None:
         self._client = client
         self._info = info
         self._node = node
         self._nat, self._path, self._mtu, self._local = nat, path, mtu, local
+        self._holds = holds
         self._ca = ca  # PEM of the local API's certificate
 
     async def run(self) -> None:
@@ -150,6 +152,8 @@ class InfoWriter:
             )
         if self._mtu is not None:
             values[pathmtu.ANNOTATION] = self._mtu.mtu_report()
+        if self._holds is not None:
+            values[heldpods.ANNOTATION] = self._holds.hold_report()
         return {key: msgspec.json.encode(value).decode() for key, value in values.items()}
 
     def _fingerprint(self) -> str:

@@ -18,11 +18,13 @@ from agent.core.cni.server import CNIServer
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies.readiness import Readiness
-from agent.core.providers import BridgingProvider, IPAMPluginProvider
+from agent.core.providers import BridgingProvider, HoldProvider, IPAMPluginProvider
 from agent.features.pods.claims import PodClaims
 from agent.features.pods.deleted import DeletedPods
+from agent.features.pods.hold_report import HoldCollector, summarize
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
+from apis.antrea import heldpods
 from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.backoff import Backoff
@@ -51,7 +53,7 @@ class BeforeTraffic:
         return readiness
 
 
-class Pods(Feature):
+class Pods(Feature, HoldProvider):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         value, node = agent.settings.config, agent.node
@@ -68,6 +70,7 @@ class Pods(Feature):
             _POOL_METRICS.usage = ipam.usage
             self.metric_collectors = [_POOL_METRICS]
         self._claims = PodClaims(agent, ipam)
+        self.metric_collectors = [*self.metric_collectors, HoldCollector(lambda: self._claims.held)]
         bridging, pools = agent.find(BridgingProvider), agent.find(IPAMPluginProvider)
         self._attacher = (ChainedAttacher if node.traffic_mode.chained else PodAttacher)(
             node=node,
@@ -94,6 +97,9 @@ class Pods(Feature):
         )
         self._server.node_problem = self._node_problem
         agent.conditions.append(self._health)
+
+    def hold_report(self) -> heldpods.Report:
+        return summarize(self._claims.held)
 
     def _node_problem(self) -> str | None:
         return self.agent.own_node.problem if self.agent.own_node else None

@@ -10,6 +10,7 @@ import msgspec
 
 from antctl.checks import encryption
 from antctl.checks.results import Unclear
+from antctl.health import holds
 from antctl.health.conditions import ENCRYPTED as ENCRYPTED
 from antctl.health.conditions import ailment as ailment
 from antctl.health.conditions import heartbeat as heartbeat
@@ -55,6 +56,9 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
     for name, info in agents(cluster).items():
         if why := ailment(info.get("agentConditions") or []):
             yield Finding("bad", "Unhealthy", f"Agent of {name}", why)
+    if held := holds.judge(cluster.agents.values()):
+        for problem in held.problems:
+            yield Finding("bad", "Holds Pods", problem.subject, f"{problem.reason}. {problem.remedy}")
     infos = [
         each for each in cluster.agents.values() if each.get("nodeRef", {}).get("kind") != "ExternalNode"
     ]
