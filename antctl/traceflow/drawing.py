@@ -67,6 +67,8 @@ def step_text(step: Document, source: str) -> str:
         return f"leaves with {step.get('egressIP')} of Egress {step.get('egress')}{where}"
     if step.get("componentInfo") == "TunnelGuard":
         return "dropped: Pods may not send tunnel packets"
+    if step.get("componentInfo") == "Hold":
+        return "dropped by a hold: another Node has not confirmed the new Pod's address"
     if action == "Received":
         return "comes in"
     if action == "Delivered":

@@ -61,6 +61,7 @@ class Action(enum.StrEnum):
 
 TO_OTHER_CLUSTER: Final = "Multicluster"  # the componentInfo of a packet that leaves through a gateway
 TUNNEL_GUARD: Final = "TunnelGuard"  # the componentInfo of a Pod's tunnel packet, which Nodes drop
+HOLD: Final = "Hold"  # the componentInfo of a packet that a new Pod's hold drops
 DENIED: Final = frozenset({Action.DROPPED, Action.REJECTED})
 ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
 

@@ -89,6 +89,7 @@ TARGET_PORT = _reg(1)
 SWAP = _reg(2)
 PACKET_IN_TABLE = _reg(2, 0, 7)
 DENIED_CONJUNCTION = _reg(3)  # the rule's id, where DENIED is set
+BY_HOLD = 0  # no rule has this id
 ENDPOINT_IP = {4: _reg(3), 6: Bits(f.XXREG[3], 0, 127)}  # chosen for a packet to a Service
 SERVICE_STATE = _reg(4)  # the whole register: the fields below, through FROM_LOCAL
 ENDPOINT_PORT = _reg(4, 0, 15)

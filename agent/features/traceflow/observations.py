@@ -19,7 +19,15 @@ from agent.features.traceflow.near_matches import Refused
 from agent.net.model import Action as RuleAction
 from agent.net.model import Address, Direction, IPAddress, NodeConfig, OFPort
 from agent.net.packet import Packet, address
-from apis.antrea.traceflows import TO_OTHER_CLUSTER, TUNNEL_GUARD, Action, Component, NodeResult, Observation
+from apis.antrea.traceflows import (
+    HOLD,
+    TO_OTHER_CLUSTER,
+    TUNNEL_GUARD,
+    Action,
+    Component,
+    NodeResult,
+    Observation,
+)
 
 SENDER, RECEIVER = "Sender", "Receiver"
 KUBE_PROXY = "kube-proxy"
@@ -114,7 +122,9 @@ class Observer:
             return Observation(Component.FORWARDING, TUNNEL_GUARD, Action.DROPPED)
         direction = next(one for one, tables in TABLES.items() if table in (tables.metric, tables.kubernetes))
         if table is TABLES[direction].metric:
-            decider = self._policies.by_number(r.DENIED_CONJUNCTION.read(registers))
+            if (number := r.DENIED_CONJUNCTION.read(registers)) == r.BY_HOLD:
+                return Observation(Component.FORWARDING, HOLD, Action.DROPPED)
+            decider = self._policies.by_number(number)
             action = Action.REJECTED if decider.action is RuleAction.REJECT else Action.DROPPED
             return _decided(table, action, decider)
         # No rule of a Kubernetes policy allows it, which matters to an isolated pod.

@@ -8,6 +8,7 @@ from typing import Final
 from apis.antrea.traceflows import (
     DENIED,
     ENDS,
+    HOLD,
     TO_OTHER_CLUSTER,
     TUNNEL_GUARD,
     Action,
@@ -69,6 +70,11 @@ def _denial_cause(step: Observation, destination: End) -> str:
         return (
             "because it looks like a packet of the tunnels between Nodes, which Pods may not send: "
             "use another port, or see allowTunnelPacketsFromPods in antrea-agent.conf"
+        )
+    if step.component_info == HOLD:
+        return (
+            "by a hold: the Pod on this Node is new, and another Node has not confirmed its address. "
+            "`antctl status` names that Node"
         )
     direction = "ingress" if step.component_info.startswith("Ingress") else "egress"
     if not step.network_policy:

@@ -117,6 +117,7 @@ GATEWAY, TUNNEL = NODE.gateway_ofport, NODE.tunnel_ofport
             shown(t.EGRESS_METRIC, WEB, DENIED_CONJUNCTION=7),
             [SENT, "NetworkPolicy EgressMetric Dropped AntreaClusterNetworkPolicy:p no"],
         ),
+        (shown(t.EGRESS_METRIC, FAR, DENIED_CONJUNCTION=r.BY_HOLD), [SENT, "Forwarding Hold Dropped"]),
         (shown(t.EGRESS_METRIC, WEB, DENIED_CONJUNCTION=99), [SENT, "NetworkPolicy EgressMetric Dropped"]),
         (
             shown(t.INGRESS_RULE, WEB, TARGET_PORT=WEB0.ofport),
