@@ -6,6 +6,9 @@ status, and an admission policy limits each agent to the Pods of its own Node.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 import msgspec
 
 from apis.addresses import to_bytes
@@ -59,3 +62,8 @@ def current_addresses(status: PodStatus) -> tuple[str, ...]:
     """Return the addresses by which policies match the Pod."""
     announced, reported = announcement(status), reported_addresses(status)
     return announced.ips if announced is not None and overrides(announced, reported) else reported
+
+
+def pod_addresses(pod: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the current addresses of a Pod that was decoded from JSON."""
+    return current_addresses(msgspec.convert(pod.get("status") or {}, PodStatus))

@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from agent.net.model import IPAddress
+from apis.announcements import pod_addresses
 from client.resources import Resource
 from client.rest import RestClient
 
@@ -31,9 +32,8 @@ async def by_name(kube: RestClient, resource: Resource, namespace: str, name: st
 
 def addresses(found: dict[str, Any]) -> tuple[IPAddress, ...]:
     """Return a Pod's IPs or a Service's ClusterIPs, skipping the "None" of a headless Service."""
-    status, spec = found.get("status") or {}, found.get("spec") or {}
-    texts = [entry.get("ip", "") for entry in status.get("podIPs") or ()]
-    return tuple(_readable([*texts, *(spec.get("clusterIPs") or ())]))
+    spec = found.get("spec") or {}
+    return tuple(_readable([*pod_addresses(found), *(spec.get("clusterIPs") or ())]))
 
 
 def _readable(texts: Iterable[str]) -> Iterable[IPAddress]:

@@ -19,6 +19,7 @@ from urllib.parse import quote
 from antctl.api.session import Session, refusal
 from antctl.errors import CommandError
 from antctl.output import decode
+from apis.announcements import pod_addresses
 from apis.kubernetes.endpoints import deduplicate, select
 from apis.kubernetes.services import SliceEndpoint, read_endpoints
 
@@ -174,7 +175,7 @@ class Finder:
         meta = found["metadata"]
         selector = found.get("spec", {}).get("selector") or {}
         pods = self._list(f"/api/v1/namespaces/{meta['namespace']}/pods", {"labelSelector": _text(selector)})
-        living = [pod for pod in pods if pod.get("status", {}).get("podIP")]
+        living = [pod for pod in pods if pod.get("status", {}).get("podIP") or pod_addresses(pod)]
         running = [pod for pod in living if pod["status"].get("phase") not in ("Succeeded", "Failed")]
         where = f"Deployment {meta['namespace']}/{meta['name']}"
         if not running:

@@ -14,6 +14,7 @@ from antctl.api.session import Session
 from antctl.connections import destination
 from antctl.connections.ends import Finder
 from antctl.errors import CommandError
+from apis.announcements import pod_addresses
 
 if TYPE_CHECKING:
     from apis.multicluster.stretched import PeerCluster
@@ -56,9 +57,9 @@ def read_pod(session: Session, pod: Mapping[str, str]) -> dict[str, Any]:
 
 
 def ipv4_of(pod: Mapping[str, Any]) -> str:
-    for entry in pod.get("status", {}).get("podIPs") or ():
-        if ":" not in entry["ip"]:
-            return str(entry["ip"])
+    for ip in pod_addresses(pod):
+        if ":" not in ip:
+            return ip
     raise CommandError(f"Pod {pod['metadata']['name']} has no IPv4 address, which other clusters need")
 
 

@@ -77,20 +77,20 @@ class Claims:
             yield
         return tuple(found)
 
-    def holds_of(
-        self, node: str, namespace: str, name: str
-    ) -> Generator[None, None, tuple[Hold, ...] | None]:
-        """Return the holds of a Pod on ``node``, or None if its agent reports none. Run it with ``ask``.
+    def held_claim(self, node: str, namespace: str, name: str) -> Claim | None:
+        """Return a Pod's claim if the agent of ``node`` reports that it is held. Every replica knows this."""
+        claims = self._progress.held.values.get(node, ())
+        return next((each for each in claims if (each.namespace, each.name) == (namespace, name)), None)
 
-        Every replica knows them. They are empty if the agent still has holds that are no longer needed.
+    def holds_of(self, node: str, claim: Claim) -> Generator[None, None, tuple[Hold, ...]]:
+        """Return the holds of a held claim. Run it with ``ask``.
+
+        They are empty if the agent still enforces earlier holds, which this replica cannot compute.
         """
-        for claim in self._progress.held.values.get(node, ()):
-            if (claim.namespace, claim.name) == (namespace, name):
-                try:
-                    return (yield from self._planner.holds(node, claim))
-                except Refused:
-                    return ()
-        return None
+        try:
+            return (yield from self._planner.holds(node, claim)) if self._enabled else ()
+        except Refused:
+            return ()
 
     def _queue(self, entry: OpenClaim) -> WorkQueue[OpenClaim]:
         return self.held if entry.claim.held or entry.decision else self.starting

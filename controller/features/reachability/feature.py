@@ -23,8 +23,14 @@ class Reachability(Feature):
         policies = self.controller.find(PolicyProvider)
         assert policies is not None  # it has no gate
         enforcement = Enforcement(self.controller.stores, policies.realization)
+        controller = self.controller
         reviews = Reviews(
-            self.controller.graph, self.controller.pump.ask, enforcement, self.controller.kube, self.inventory
+            controller.graph,
+            controller.pump.ask,
+            enforcement,
+            controller.kube,
+            self.inventory,
+            controller.claims,
         )
         server.register(RoutedEndpoint(resources.CONNECTION_REVIEWS, Functions(create=reviews.create)))
         server.register(

@@ -17,8 +17,10 @@ from computation.reachability import words
 from computation.reachability.review import DENIED
 from controller.core.api.resources import CONNECTION_REVIEWS, LOCAL_CONNECTION_REVIEWS
 from controller.core.informers.batch_processor import Ask, in_slices
+from controller.core.pods.claims import Claims
 from controller.features.reachability import advice, question, redaction
 from controller.features.reachability.enforcement import Enforcement
+from controller.features.reachability.holds import HoldChecker
 from controller.features.reachability.inventory import Inventory
 from controller.features.reachability.places import NotFound
 from controller.features.reachability.question import ConnectionEnd, Question
@@ -37,7 +39,9 @@ class Reviews:
         enforcement: Enforcement,
         kube: RestClient,
         inventory: Inventory | None = None,
+        claims: Claims | None = None,
     ) -> None:
+        self._claims = claims
         self._kube = kube
         self._graph = graph
         self._ask = ask
@@ -49,6 +53,7 @@ class Reviews:
         asked = question.read(body)
         topology = await self._topology(asked)
         route = await Router(topology, asked, await topology.place(asked.source, "spec.source")).route()
+        route = await self._with_holds(route, names_nodes=True)
         return _review(
             CONNECTION_REVIEWS, {}, body, await self._status(route, StatusWriter(self._enforcement))
         )
@@ -108,7 +113,12 @@ class Reviews:
             own, other = ("ingress", "egress") if foreign_source else ("egress", "ingress")
             if status[own]["verdict"] != DENIED and "decisive" not in status[other]:
                 return redaction.unreachable(other)
-        return status
+        # Holds come last, so that they cannot reveal a Pod that its Namespace's policies hide.
+        held = await self._with_holds(route, names_nodes=not redaction.involves_others(route, namespace))
+        return status if held is route else await self._status(held, writer, namespace)
+
+    async def _with_holds(self, route: Route, names_nodes: bool) -> Route:
+        return await HoldChecker(self._claims, self._ask, names_nodes).apply(route) if self._claims else route
 
     async def _status(self, route: Route, writer: StatusWriter, namespace: str = "") -> Object:
         async def write(outcomes: list[Outcome]) -> Object:
