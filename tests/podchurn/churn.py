@@ -111,9 +111,14 @@ class Churn:
             await self._each(self._lab.start_process, outage.stopped)
         self._outage = Outage()
         await self._recover()
-        await self._relabel()
         for each in strangers:
             await self._end(each)
+        # The cluster is healthy again once the far Node admits a new client.
+        witness = await self._create(self._home, CLIENT)
+        await self._recover()
+        await self._relabel()
+        await self._end(witness)
+        self._outage = Outage(slow=outage.slow)
         await self._start(CLIENT)
         await self._recover()
         return [f"{name}: {each}" for each in self._violations()]
