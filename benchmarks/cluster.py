@@ -96,6 +96,11 @@ class Process:
         numbers = (self._directory / "stat").read_text().rpartition(")")[2].split()
         return (int(numbers[11]) + int(numbers[12])) / os.sysconf("SC_CLK_TCK")
 
+    def waited(self) -> float:
+        """Return the seconds that the main thread has waited for a core, or 0 if that is unknown."""
+        path = self._directory / "schedstat"
+        return int(path.read_text().split()[1]) / 1e9 if path.exists() else 0.0
+
     async def idle(self, share: float) -> bool:
         """Return whether the process uses less than this share of a core in the next two seconds."""
         if common.is_smoke_run():

@@ -11,17 +11,21 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
+from typing import Any
 
+from agent.config import AgentConfig
 from agent.core.policies import heartbeat, report, watch
 from agent.features.statistics.feature import PERIOD
+from apis.controlplane import holds
 from apis.controlplane.nodes import FORMAT, PARAMETER
 from benchmarks import common, filling, load
 from benchmarks.cluster import COMPUTED, PATIENCE, InstalledPlane, Process
 from benchmarks.node import percentiles
-from benchmarks.scale.dataset import DAEMON, Dataset, node_name
+from benchmarks.scale import starts
+from benchmarks.scale.dataset import APPLICATIONS, DAEMON, NEW, Dataset, address_prefix, node_name
 from benchmarks.scale.observers import Health, request_counts
 from client.endpoint import Endpoint
-from client.resources import CLUSTER_POLICIES, LEASES, SERVICE_ACCOUNTS
+from client.resources import CLUSTER_POLICIES, LEASES, POLICIES, SERVICE_ACCOUNTS, Resource
 from client.rest import RestClient
 from runtime.clustersize import period_factor
 from tests.kubernetes.cluster import Cluster
@@ -121,6 +125,47 @@ class Bench:
         await self._generator("agents")  # none
         return rows
 
+    async def measure_starts(self, arguments: Namespace) -> list[common.Row]:
+        """Start Pods of each shape, first with agents that do not acknowledge, and return a row for each."""
+        self._agents = self.dataset.nodes
+        await self._issue_tokens(self._agents)
+        rows: dict[str, list[common.Row]] = {shape: [] for shape in starts.SHAPES}
+        for acknowledge in (False, True):
+            await self._generator("agents")  # resets its counters
+            await self._observe("connect", self._connect(acknowledge))
+            for shape, (spec, cluster_scoped) in starts.SHAPES.items():
+                name = f"new-pods-{sum(map(len, rows.values()))}"
+                phase = shape if acknowledge else f"{shape}, no acks"
+                namespaces = [""] if cluster_scoped else self.dataset.namespaces
+                for namespace in namespaces:
+                    await self._create_policy(name, spec, namespace)
+                await self._wait_for("reported")
+                rows[shape].append(await self._start_pods(phase, acknowledge, arguments))
+                for namespace in namespaces:
+                    await self._cluster.kube.delete(_policies_in(namespace).path(name, namespace))
+        await self._generator("agents")  # none
+        return [row for pair in rows.values() for row in starts.with_added_cores(*pair)]
+
+    async def _start_pods(self, phase: str, acknowledge: bool, arguments: Namespace) -> common.Row:
+        timeout = AgentConfig().policy_wait_timeout + holds.longest_wait(self._agents)
+        churn = {
+            "etcd": self._cluster.etcd_url,
+            "rate": arguments.churn,
+            "lifetime": common.size(starts.LIFETIME, smoke=0),
+            "timeout": common.size(timeout, smoke=PATIENCE),
+            "namespaces": self.dataset.namespaces,
+            "labels": [{"app": f"app-{app}", **NEW} for app in range(APPLICATIONS)],
+        }
+        await self._generator("start pods", churn=churn)
+        await common.pause(starts.LIFETIME + report.longest_delay(self._agents))  # until the load is steady
+        await self._generator("count pods")
+        began = time.monotonic()
+        row = await self._observe(phase, asyncio.sleep(arguments.seconds, {}))
+        seconds = time.monotonic() - began
+        result = starts.summarize(await self._generator("stop pods"), seconds, acknowledge)
+        self._log(result)
+        return row | result
+
     async def _issue_tokens(self, agents: int) -> None:
         """Give each agent a new token, because kube-apiserver caches the tokens that it has reviewed."""
         path = SERVICE_ACCOUNTS.path("antrea-agent", "kube-system", "token")
@@ -139,9 +184,11 @@ class Bench:
         processes += [replica.process for replica in self._replicas]
         requests, status = await request_counts(kube), await self._generator("agent status")
         began, replaced, used = time.monotonic(), self.dataset.replaced, [each.cpu() for each in processes]
+        waited = [each.waited() for each in processes[2:]]
         result = await work
         seconds = time.monotonic() - began
         api, agents, *replicas = (each.cpu() - before for each, before in zip(processes, used, strict=True))
+        waited = [each.waited() - before for each, before in zip(processes[2:], waited, strict=True)]
         after = await self._generator("agent status")
         row = {
             "phase": phase,
@@ -149,6 +196,12 @@ class Bench:
             **result,
             "Pods/s": round((self.dataset.replaced - replaced) / seconds),
             "CPU s": [round(each, 1) for each in replicas],
+            "cores": sum(replicas) / seconds,
+            "busy %": round(100 * max(map(sum, zip(replicas, waited, strict=True))) / seconds),
+            **{
+                column: round((after["messages"][kind] - status["messages"].get(kind, 0)) / seconds)
+                for column, kind in (("acks/s", "Acknowledgement"), ("queries/s", "AddressQuery"))
+            },
             "peak MB": [round(each) for each in self._megabytes("VmHWM")],
             "API CPU s": api,
             "API requests": (await request_counts(kube) - requests).total(),
@@ -162,7 +215,7 @@ class Bench:
     def _log(self, row: common.Row) -> None:
         self._progress("  " + "; ".join(f"{key} {common.text(value)}" for key, value in row.items()))
 
-    async def _connect(self) -> common.Row:
+    async def _connect(self, acknowledge: bool = True) -> common.Row:
         factor, several = period_factor(self.dataset.nodes), len(self._replicas) > 1
         crowd = {
             "replicas": [f"127.0.0.1:{replica.controller_port}" for replica in self._replicas],
@@ -172,6 +225,10 @@ class Bench:
             "silence": heartbeat.SILENCE * factor if several else watch.IDLE,
             "spread": report.longest_delay(self.dataset.nodes),
             "statistics": PERIOD * factor,
+            "acknowledge": acknowledge,
+            "interval": holds.acknowledgement_interval(self.dataset.nodes),
+            "factor": factor,
+            "prefixes": {node_name(number): address_prefix(number) for number in range(self._agents)},
         }
         row = await self._synchronize(self._generator("agents", crowd=crowd))
         growth = sum(self._megabytes("VmRSS")) - self._idle_megabytes
@@ -183,6 +240,7 @@ class Bench:
         await self._wait_for("synced")
         seconds = time.monotonic() - began
         await self._wait_for("reported")
+        await self._wait_for("opened their channels")
         return {"synced s": seconds}
 
     async def _wait_for(self, state: str) -> None:
@@ -195,24 +253,35 @@ class Bench:
 
     async def _policies(self, samples: int) -> common.Row:
         """Create policies that apply to a Pod on every Node, each after the previous one is reported."""
-        change = partial(
-            self._generator, "change", target=load.administrator(self._cluster), seconds=PATIENCE
-        )
         rule = {"name": "deny", "action": "Drop", "from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}
         spec = {"priority": 1, "appliedTo": [{"podSelector": {"matchLabels": DAEMON}}], "ingress": [rule]}
-        head = {"apiVersion": CLUSTER_POLICIES.api_version, "kind": "ClusterNetworkPolicy"}
         times = []
         for number in range(samples):
-            name = f"measured-{number:04}"
-            body = json.dumps({**head, "metadata": {"name": name}, "spec": spec})
-            seen = await change(
-                method="POST", path=CLUSTER_POLICIES.path(), body=body, needle=name, expect=self._agents
-            )
-            times.append(1000 * seen["last"])
+            times.append(1000 * (await self._create_policy(f"measured-{number:04}", spec))["last"])
             await self._wait_for("reported")
         await self._cluster.kube.delete(CLUSTER_POLICIES.path())
         self._progress(f"  ms to the last agent, in order: {'; '.join(map(common.text, times))}")
         return percentiles(times)
+
+    async def _create_policy(self, name: str, spec: dict[str, Any], namespace: str = "") -> load.Answer:
+        """Create a policy. If it is cluster-scoped, wait until all agents have it."""
+        resource = _policies_in(namespace)
+        kind = "NetworkPolicy" if namespace else "ClusterNetworkPolicy"
+        policy = {"apiVersion": resource.api_version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+        return await self._generator(
+            "change",
+            target=load.administrator(self._cluster),
+            seconds=PATIENCE,
+            method="POST",
+            path=resource.path(namespace=namespace),
+            body=json.dumps(policy),
+            needle=name,
+            expect=-1 if namespace else self._agents,
+        )
+
+
+def _policies_in(namespace: str) -> Resource:
+    return POLICIES if namespace else CLUSTER_POLICIES
 
 
 @asynccontextmanager

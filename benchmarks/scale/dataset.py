@@ -25,6 +25,7 @@ from client.rest import RestClient
 PODS_PER_NODE = 30
 NODES_PER_NAMESPACE = 5
 APPLICATIONS = 10  # per Namespace
+NEW = {"generation": "new"}  # the label of the Pods that start with an announcement
 DAEMON = {"app": "proxy"}  # as long as the other applications' names
 OPERATIONS = 128  # etcd's limit for a transaction
 TICKS = 20  # batches of Pod changes per second
@@ -34,6 +35,11 @@ Write = tuple[str, bytes | None]  # a key below /registry, and its value or None
 
 def node_name(number: int) -> str:
     return f"node-{number:05}"
+
+
+def address_prefix(number: int) -> str:
+    """Return the addresses of a Node's Pod CIDR without their last byte."""
+    return f"10.{number >> 8}.{number & 255}."
 
 
 def _namespace(number: int) -> str:
@@ -58,6 +64,10 @@ class Dataset:
     def summary(self) -> str:
         policies = self._namespaces * APPLICATIONS
         return f"{self.nodes:,} Nodes, {len(self._pods):,} Pods, {policies:,} policies"
+
+    @property
+    def namespaces(self) -> list[str]:
+        return [_namespace(number) for number in range(self._namespaces)]
 
     async def fill(self) -> None:
         await self._write(self._objects())
@@ -105,7 +115,7 @@ class Dataset:
 
     def _node(self, number: int) -> dict[str, Any]:
         """Return a Node with the usual labels and addresses, which every agent receives."""
-        name, cidr = node_name(number), f"10.{number >> 8}.{number & 255}.0/24"
+        name, cidr = node_name(number), f"{address_prefix(number)}0/24"
         labels = {
             "beta.kubernetes.io/arch": "amd64",
             "beta.kubernetes.io/os": "linux",

@@ -7,6 +7,7 @@ from argparse import Namespace
 import pytest
 
 from benchmarks import common
+from benchmarks.scale import starts
 from benchmarks.scale.__main__ import summarize
 from tests.support.release import CHECKOUT
 
@@ -67,3 +68,15 @@ def test_repeated_scale_runs_give_the_median_and_keep_a_single_failure():
         {"phase": "all", "of the runs": "lowest", "CPU s": [1, 4], "Lease lost": 0},
         {"phase": "all", "of the runs": "highest", "CPU s": [9, 6], "Lease lost": 1},
     ]
+
+
+def test_pods_without_a_decision_count_as_not_started():
+    result = {"pods": 10, "waits": [0.1] * 7 + [2.0], "held": 1, "refused": 1}
+    expected = {"Pods/s": 5, "p50 ms": 100, "longest ms": 2000, "held %": 10, "not started %": 30}
+    assert starts.summarize(result, 2, acknowledged=True) == expected
+
+
+@pytest.mark.parametrize(("busy", "added"), [(80, 0.25), (95, None)])
+def test_a_saturated_replica_gives_no_cost_of_acknowledgements(busy, added):
+    without, acknowledged = {"cores": 0.25, "busy %": 30}, {"cores": 0.5, "busy %": busy}
+    assert starts.with_added_cores(without, acknowledged)[1]["added cores"] == added

@@ -80,7 +80,7 @@ BENCHMARKS = [
     case(f"policies {only('10,000 priorities', '5,000 CIDRs', 'named port')}", 3, LAB),
     case(f"realization --repeat=2 {only('updated', 'deleted', 'labels', 'at once')}", 5, LAB),
     case(f"replicas --repeat=1 {only('agent: hangs', 'leader: stopped')}", 2, LAB, FAILOVER),
-    case(f"scale --nodes=5 --churn=1 --seconds=0.1 --samples=1 {only('3 replicas')}", 5, KUBERNETES),
+    case(f"scale --nodes=5 --churn=1 --seconds=0.1 --samples=1 {only('3 replicas')}", 9, KUBERNETES),
     case(f"scale.node --nodes=2 --seconds=0.1 {only('gossip')}", 1, LAB),
     case("services", 3, LAB),
     case("ui --repeat=1", 7, KUBERNETES, BROWSER),
@@ -153,6 +153,7 @@ def test_benchmark_at_smallest_size_prints_its_rows(module, arguments, count, tm
     for row in rows:
         name = next(iter(row.values()))
         assert re.search(rf"^{re.escape(name)}  .*\d", output, re.MULTILINE), row
+        assert not row.get("not started %"), "the controller did not admit a simulated agent's Pod"
     assert not compared or compare.figures(compared, rows)
 
 

@@ -1,7 +1,7 @@
 package main
 
 // Simulated agents. They follow agent/core/policies/{watch,heartbeat,report}.py and
-// agent/features/statistics/reporter.py, and realize every policy immediately.
+// agent/features/statistics/reporter.py, and realize every policy immediately. See also channel.go.
 
 import (
 	"bufio"
@@ -31,6 +31,11 @@ type Crowd struct {
 	Silence    float64           // timeout after it
 	Spread     float64           // longest random delay of a status report
 	Statistics float64           // period of the statistics reports
+
+	Acknowledge bool              // request checkpoints; otherwise behave like an older agent
+	Interval    float64           // least time between acknowledgements
+	Factor      float64           // for the delay before an address is queried again
+	Prefixes    map[string]string // by Node: its Pod addresses without their last byte
 }
 
 type crowd struct {
@@ -39,17 +44,21 @@ type crowd struct {
 	stop                   context.CancelFunc
 	agents                 []*agent
 	retries, failedReports atomic.Int64
+	channels               atomic.Int64             // open WebSockets
+	messages               map[string]*atomic.Int64 // sent on them, by type
 }
 
 var running = &crowd{stop: func() {}}
 
 type agent struct {
 	*crowd
-	node    string
-	client  *http.Client
-	replica atomic.Int64
-	synced  atomic.Bool
-	changed chan struct{}
+	node      string
+	client    *http.Client
+	replica   atomic.Int64
+	synced    atomic.Bool
+	supported atomic.Bool // the current watch has checkpoints
+	changed   signal
+	channel   *channel
 
 	mutex    sync.Mutex
 	policies map[string]uint64 // generation by UID
@@ -66,12 +75,13 @@ func startAgents(command Command) (Answer, error) {
 		a.client.CloseIdleConnections()
 	}
 	running = &crowd{Crowd: command.Crowd}
+	running.messages = map[string]*atomic.Int64{"Acknowledgement": {}, "Claims": {}, "AddressQuery": {}}
 	running.ctx, running.stop = context.WithCancel(context.Background())
 	for node := range running.Tokens {
 		number := len(running.agents)
 		// The controller limits connections per address, so each agent has its own.
 		source := &net.TCPAddr{IP: net.IPv4(127, 1, byte(number>>8), byte(number))}
-		a := &agent{crowd: running, node: node, changed: make(chan struct{}, 1)}
+		a := &agent{crowd: running, node: node, changed: make(signal, 1)}
 		a.client = &http.Client{Transport: &http.Transport{
 			DialContext:         (&net.Dialer{LocalAddr: source, Timeout: 10 * time.Second}).DialContext,
 			TLSClientConfig:     &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}},
@@ -80,6 +90,7 @@ func startAgents(command Command) (Answer, error) {
 		}}
 		a.replica.Store(int64(number))
 		running.agents = append(running.agents, a)
+		a.channel = startChannel(a)
 		go a.watch()
 		go a.reportStatus()
 		go a.reportStatistics()
@@ -90,20 +101,28 @@ func startAgents(command Command) (Answer, error) {
 // agentStatus counts the agents that have their state, and those that have also reported it and the last
 // measured policy. Reports caused by Pod churn are ignored, since some are always pending.
 func agentStatus(Command) (Answer, error) {
-	synced, reported := 0, 0
+	synced, reported, unsupported := 0, 0, int64(0)
 	for _, a := range running.agents {
 		a.mutex.Lock()
 		if a.synced.Load() {
 			synced++
+			if !a.supported.Load() {
+				unsupported++
+			}
 			if a.sent == a.awaited {
 				reported++
 			}
 		}
 		a.mutex.Unlock()
 	}
+	messages := map[string]int64{}
+	for kind, count := range running.messages {
+		messages[kind] = count.Load()
+	}
 	return Answer{
 		"synced": synced, "reported": reported, "retries": running.retries.Load(),
-		"failedReports": running.failedReports.Load(),
+		"failedReports": running.failedReports.Load(), "messages": messages,
+		"opened their channels": running.channels.Load() + unsupported,
 	}, nil
 }
 
@@ -120,13 +139,18 @@ func (a *agent) sleep(seconds float64) bool {
 	return a.ctx.Err() == nil
 }
 
+func (a *agent) address() string { return a.Replicas[int(a.replica.Load())%len(a.Replicas)] }
+
+func (a *agent) header() http.Header {
+	return http.Header{"Authorization": {"Bearer " + a.Tokens[a.node]}, "User-Agent": {"antrea-agent"}}
+}
+
 func (a *agent) request(ctx context.Context, method, path, accept, body string) (io.ReadCloser, error) {
-	address := a.Replicas[int(a.replica.Load())%len(a.Replicas)]
-	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, "https://"+a.address()+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("Authorization", "Bearer "+a.Tokens[a.node])
+	request.Header = a.header()
 	request.Header.Set("Accept", accept)
 	request.Header.Set("Content-Type", "application/json")
 	response, err := a.client.Do(request)
@@ -191,7 +215,12 @@ func (a *agent) watch() {
 
 // read follows one stream until it fails.
 func (a *agent) read(ctx context.Context, received func(frame []byte)) {
-	body, err := a.request(ctx, "GET", "/agentwatch?nodeName="+a.node+a.Query, "application/vnd.kubernetes.protobuf", "")
+	path := "/agentwatch?nodeName=" + a.node + a.Query
+	if a.Acknowledge {
+		path += a.channel.query()
+	}
+	a.supported.Store(false)
+	body, err := a.request(ctx, "GET", path, "application/vnd.kubernetes.protobuf", "")
 	if err != nil {
 		return
 	}
@@ -205,20 +234,18 @@ func (a *agent) read(ctx context.Context, received func(frame []byte)) {
 		if err != nil {
 			return
 		}
-		if bookmark && !a.synced.Load() {
+		if string(field(frame, 1)) == "CHECKPOINT" {
+			a.channel.realize(field(field(frame, 2), 1))
+			if !a.supported.Swap(true) {
+				go a.channel.keepOpen(ctx)
+			}
+		} else if bookmark && !a.synced.Load() {
 			a.awaitReport()
 			a.synced.Store(true)
 		} else if a.apply(frame) && a.synced.Load() {
-			a.triggerReport()
+			a.changed.raise()
 		}
 		received(frame)
-	}
-}
-
-func (a *agent) triggerReport() {
-	select {
-	case a.changed <- struct{}{}:
-	default:
 	}
 }
 
@@ -227,7 +254,7 @@ func (a *agent) awaitReport() {
 	a.mutex.Lock()
 	defer a.mutex.Unlock()
 	a.awaited++
-	a.triggerReport()
+	a.changed.raise()
 }
 
 // apply records a WatchEvent, and returns whether there is a new status to report.
@@ -272,12 +299,7 @@ func field(message []byte, wanted protowire.Number) []byte {
 }
 
 func (a *agent) reportStatus() {
-	for {
-		select {
-		case <-a.changed:
-		case <-a.ctx.Done():
-			return
-		}
+	for a.changed.wait(a.ctx) {
 		for delay, backoff := 0.05+a.Spread*rand.Float64(), 5.0; a.sleep(delay) && !a.sendPending(); {
 			delay, backoff = jitter(backoff), min(2*backoff, 300)
 		}

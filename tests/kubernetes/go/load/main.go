@@ -31,6 +31,7 @@ type Command struct {
 	Until       string // watch: "bookmark" or "headers"
 	Watches     []Watch
 	Crowd       Crowd // agents
+	Churn       Churn // start pods
 }
 
 // Target is a server and who one is to it. Its certificate is not checked: it is on loopback, and known.
@@ -55,17 +56,22 @@ var output sync.Mutex
 func say(answer Answer) {
 	output.Lock()
 	defer output.Unlock()
-	line, err := json.Marshal(answer)
+	fmt.Println(string(encode(answer)))
+}
+
+func encode(document Answer) []byte {
+	text, err := json.Marshal(document)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println(string(line))
+	return text
 }
 
 func main() {
 	handlers := map[string]func(Command) (Answer, error){
 		"list": list, "drain": drain, "rate": rate, "watch": watch, "change": change, "fill": fill,
 		"leave": leave, "agents": startAgents, "agent status": agentStatus,
+		"start pods": startPods, "count pods": countPods, "stop pods": stopPods,
 	}
 	input := bufio.NewReaderSize(os.Stdin, 1<<20)
 	decoder := json.NewDecoder(input)
