@@ -54,6 +54,7 @@ FROM_CHECKOUT = (
     "policies.py",
     "realization.py",
     "node.py",
+    "pod_start.py",
 )
 # The measuring code that those import. Both sides also use the same kube-apiserver and load generator.
 _SUPPORT_FROM_CHECKOUT = (
@@ -118,6 +119,7 @@ BENCHMARKS = (
         ("20,000 flows, narrow", "20,000 flows, wide", "15,000 flows of"),
         ("ordered rules", "memory", "agent restart", "CNI", "vswitchd killed"),
     ),
+    Benchmark("pod_start", slow=("no rule", "peer")),
     Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20"),
     Benchmark(
         "policies",

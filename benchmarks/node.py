@@ -220,11 +220,11 @@ class NodeBench:
 
     @asynccontextmanager
     async def _sandbox(
-        self, config: kubelet_config.KubeletConfig, number: int
+        self, config: kubelet_config.KubeletConfig, number: int, labels: dict[str, str] | None = None
     ) -> AsyncIterator[dict[str, str]]:
         """Create a Pod and its network namespace, and yield the plugin's environment."""
         name, namespace = f"cni-{number}", f"{config.lab}-bench-{number}"
-        await apply.apply_all(self.client, [pods.pod(f"{SPACE}/{name}", {}, node=NODE)])
+        await apply.apply_all(self.client, [pods.pod(f"{SPACE}/{name}", labels or {}, node=NODE)])
         uid = (await self.client.request("GET", PODS.path(name, SPACE))).json()["metadata"]["uid"]
         await asyncio.to_thread(subprocess.run, ["ip", "netns", "add", namespace], check=True)
         try:
