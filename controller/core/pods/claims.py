@@ -26,7 +26,7 @@ class OpenClaim:
     claim: Claim
     respond: Callable[[Decision], None]
     deadline: float | None = None  # of the wait for other Nodes, once it has begun
-    awaited: list[str] = field(default_factory=list)
+    awaited: frozenset[str] = frozenset()
     watched: set[str] = field(default_factory=set)  # the Nodes whose acknowledgement changes the decision
     decision: Decision | None = None
     closed: bool = False
@@ -156,18 +156,19 @@ class Claims:
         version = entry.claim.version
         if entry.deadline is None:
             exposure = await self._ask(self._planner.exposure(entry.node, entry.claim))
-            entry.awaited = list(exposure.concerned() - {entry.node})
+            entry.awaited = exposure.concerned() - {entry.node}
             entry.deadline = loop_time() + longest_wait(self._cluster_size)
-        while entry.awaited and not self._is_awaited(entry.awaited[-1], version):
-            entry.awaited.pop()
-        if entry.awaited and loop_time() < entry.deadline:
-            self._watch(entry, entry.awaited[-1:])
+        entry.awaited = self._progress.late(entry.awaited, version)
+        # Checkpoints are sent in about the same order, so the last Node causes the fewest further checks.
+        last = next((node for node in reversed(list(entry.awaited)) if self._is_awaited(node, version)), None)
+        if last is not None and loop_time() < entry.deadline:
+            self._watch(entry, [last])
             self.starting.add_after(entry, entry.deadline - loop_time())
             return True
         async for node in paced(entry.awaited):
             if self._is_awaited(node, version):
                 self._missed[node] = version
-        entry.awaited = []
+        entry.awaited = frozenset()
         return False
 
     def _is_awaited(self, node: str, version: int) -> bool:

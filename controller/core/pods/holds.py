@@ -45,6 +45,13 @@ class Refused(Exception):
     """The Pod cannot start safely. The message says why."""
 
 
+def _union(spans: Iterable[frozenset[str]]) -> frozenset[str]:
+    """Return the union, without copying a span that contains all others."""
+    largest, *others = sorted(spans, key=len, reverse=True)
+    others = [span for span in others if span is not largest and not span <= largest]
+    return largest.union(*others) if others else largest
+
+
 @dataclass(slots=True)
 class Exposure:
     """The Nodes whose rules may treat a new Pod wrongly until they have acknowledged ``version``."""
@@ -55,14 +62,14 @@ class Exposure:
     stale: dict[str, frozenset[str]]  # other groups that may still have its addresses
     unknown: frozenset[str]  # the Nodes on which any group may have them
 
-    def at_risk(self, among: Set[str] | None = None) -> set[str]:
+    def at_risk(self, among: Set[str] | None = None) -> frozenset[str]:
         """Return the Nodes that could pass a denied connection."""
         spans = [*self.denying, *self.stale.values(), self.unknown]
-        return set[str]().union(*(spans if among is None else (span & among for span in spans)))
+        return _union(spans if among is None else (span & among for span in spans))
 
-    def concerned(self) -> set[str]:
+    def concerned(self) -> frozenset[str]:
         """Return those Nodes, and the ones that could deny an allowed connection."""
-        return self.at_risk().union(*self.groups.values())
+        return _union([self.at_risk(), *self.groups.values()])
 
     def could_pass(self, node: str, rule: PeerRule) -> bool:
         if any(group in self.groups for group in rule.groups):
@@ -122,7 +129,7 @@ class HoldPlanner:
     ) -> Generator[None, None, tuple[Hold, ...]]:
         """Return the holds that a claim needs now, optionally only for some Nodes. Raises Refused."""
         exposure = yield from self.exposure(node, claim)
-        late = [each for each in exposure.at_risk(among) if self._progress.is_late(each, exposure.version)]
+        late = list(self._progress.late(exposure.at_risk(among), exposure.version))
         if node in late and exposure.version == claim.version and not claim.held:
             late.remove(node)  # its agent waits for that version before it connects the Pod
         too_many = f"the agents of {len(late)} Nodes have not confirmed the Pod's address. Run antctl status"

@@ -61,6 +61,10 @@ class Progress:
         )
         self.held = NodeTopic[tuple[Claim, ...]](exchange, "held", tuple[Claim, ...])
         self.connected: set[str] = set()  # the Nodes that acknowledge to this replica
+        # An index of ``acknowledged``.
+        self._positions: dict[str, Position | None] = {}
+        self._nodes_at: dict[Position | None, set[str]] = {}
+        self.acknowledged.listeners.append(self._index)
 
     def position(self, node: str) -> Position | None:
         """Return the position that a Node enforces, or None if no acknowledgement can be expected from it."""
@@ -75,6 +79,32 @@ class Progress:
         position = self.position(node)
         return position is not None and position.version < version
 
+    def late(self, nodes: frozenset[str], version: int) -> frozenset[str]:
+        return self.behind(nodes, lambda position: position.version < version)
+
+    def behind(self, nodes: frozenset[str], is_behind: Callable[[Position], bool]) -> frozenset[str]:
+        """Return the Nodes that have such a position.
+
+        This runs for each Pod. A group may span all Nodes, but then they share few positions.
+        """
+        if len(nodes) <= len(self._nodes_at) or self._exchange.older_peers or not is_behind(_NOTHING):
+            return frozenset(node for node in nodes if (at := self.position(node)) and is_behind(at))
+        current = [some for at, some in self._nodes_at.items() if at is None or not is_behind(at)]
+        return nodes.difference(*current) if current else nodes
+
     def forget(self, node: str) -> None:
         self.acknowledged.forget(node)
         self.held.forget(node)
+        self._index(node)
+
+    def _index(self, node: str) -> None:
+        if node in self._positions:
+            previous = self._positions.pop(node)
+            others = self._nodes_at[previous]
+            others.remove(node)
+            if not others:
+                del self._nodes_at[previous]
+        if node in self.acknowledged.values:
+            last = self.acknowledged.values[node]
+            position = self._positions[node] = None if last is None else last.position
+            self._nodes_at.setdefault(position, set()).add(node)

@@ -43,13 +43,13 @@ class StaleAddresses:
 
     def unknown_nodes(self) -> frozenset[str]:
         """Return the Nodes on which any address may be stale."""
-        self._unknown.nodes = frozenset(self._behind(self._unknown))
+        self._unknown.nodes = self._behind(self._unknown)
         return self._unknown.nodes
 
     def groups(self, address: bytes) -> Iterator[tuple[str, frozenset[str]]]:
         """Yield each group that the address has left, with the Nodes that have not acknowledged that."""
         for group, removal in self._removals.get(address, {}).items():
-            removal.nodes = frozenset(self._behind(removal))
+            removal.nodes = self._behind(removal)
             if removal.nodes:
                 yield group, removal.nodes
 
@@ -80,8 +80,8 @@ class StaleAddresses:
             for removal in self._removals.pop(address, {}).values():
                 self.assume_all(removal.version, self._behind(removal))
 
-    def _behind(self, removal: Removal) -> Iterator[str]:
-        for node in removal.nodes:
-            position = self._progress.position(node)
-            if position and (position.settled < removal.version or removal.home in position.stuck):
-                yield node
+    def _behind(self, removal: Removal) -> frozenset[str]:
+        return self._progress.behind(
+            removal.nodes,
+            lambda position: position.settled < removal.version or removal.home in position.stuck,
+        )
