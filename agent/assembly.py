@@ -11,8 +11,9 @@ from agent.core.connection import ControllerConnection, FixedController, Locator
 from agent.core.context import Agent
 from agent.core.interfaces import InterfaceStore
 from agent.core.knowncontroller import KnownController
-from agent.core.nodepolicies.enforcement import NodePolicies
-from agent.core.nodepolicies.exceptions import exceptions
+from agent.core.nodepolicies.enforcement import TABLE, NodePolicies, remove_table
+from agent.core.nodepolicies.exceptions import boot_exemptions, exceptions
+from agent.core.nodepolicies.saved import SavedPolicies
 from agent.core.nodes.annotation import TransportAnnotation
 from agent.core.nodes.bootstrap import NodeBootstrap, node_settings
 from agent.core.nodes.controller import NodeController
@@ -20,6 +21,7 @@ from agent.core.nodes.ownnode import OwnNode
 from agent.core.nodes.requirements import check_kernel, check_switch, has_fib
 from agent.core.policies.capabilities import NodeCapabilities
 from agent.core.policies.controller import PolicyController
+from agent.core.policies.disk import PolicyDisk
 from agent.core.services.watches import ServiceWatches
 from agent.datapath.node_ovs_info import OVSVersion
 from agent.datapath.ovs.bridge import OVSBridge
@@ -39,6 +41,8 @@ from client.rest import RestClient
 from runtime import version
 from runtime.tasks import Supervisor
 
+_POLICIES = "networkpolicy"  # in the run directory
+
 
 class Switch(BaseSwitch):
     """The integration bridge, with AntreaProxy's flows for Services."""
@@ -52,6 +56,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     value = settings.config
     settings.run_dir.mkdir(mode=0o755, parents=True, exist_ok=True)
     kube = await _kubernetes(supervisor, settings)
+    saved = await _load_node_policies(settings, kube.endpoint.url)
     controller = await _controller(supervisor, settings, kube)
     api = LocalServer(kube, settings.token_file, settings.apply_tls, settings.tls_key_type)
     waiting = StartupStatus(
@@ -93,7 +98,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     interfaces = InterfaceStore()
     nodes = _nodes(settings, kube, node, switch, host, underlay, interfaces)
     kube.cluster_size = nodes.cluster_size
-    policies, rules = _policies(settings, node, controller, switch, interfaces, nodes)
+    policies, rules = _policies(settings, node, controller, switch, interfaces, nodes, saved)
     agent = Agent(
         settings=settings,
         supervisor=supervisor,
@@ -145,6 +150,17 @@ async def _kubernetes(supervisor: Supervisor, settings: Settings) -> RestClient:
     return kube
 
 
+async def _load_node_policies(settings: Settings, api_url: str) -> SavedPolicies:
+    """Enforce the Node policies from before a reboot. This needs neither the Kubernetes API nor OVS."""
+    saved = SavedPolicies(settings.state_dir, TABLE, boot_exemptions(settings, api_url))
+    if not settings.gates.enabled("NodeNetworkPolicy"):
+        if await saved.discard():
+            await remove_table()  # the host may have loaded it, and it may block the Kubernetes API
+    elif not PolicyDisk(settings.run_dir / _POLICIES).has_state:  # which is never older than the saved rules
+        await saved.load()
+    return saved
+
+
 async def _controller(supervisor: Supervisor, settings: Settings, kube: RestClient) -> ControllerConnection:
     value = settings.config
     locator: Locator
@@ -191,6 +207,7 @@ def _policies(
     switch: Switch,
     interfaces: InterfaceStore,
     nodes: NodeController,
+    saved: SavedPolicies,
 ) -> tuple[PolicyController, NodePolicies]:
     value, of_nodes = settings.config, settings.gates.enabled("NodeNetworkPolicy")
     rules = NodePolicies(
@@ -200,10 +217,11 @@ def _policies(
         known=lambda: policies.disk.has_state or policies.synced.is_set(),
         enabled=of_nodes,
         exceptions=exceptions(value, node.traffic_mode, node.egress),
+        saved=saved,
     )
     policies = PolicyController(
         node=node.name,
-        directory=settings.run_dir / "networkpolicy",
+        directory=settings.run_dir / _POLICIES,
         connect=controller.connect,
         reuse=controller.current,
         avoid=controller.failed,

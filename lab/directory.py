@@ -248,6 +248,7 @@ class NodeDirectory:
         self.path = path
         self.ovs = path / "ovs"  # OVS_RUNDIR: db.sock, br-int.mgmt, unixctl sockets, pid files
         self.run = path / "run"  # the agent's run directory
+        self.state = path / "state"  # the agent's state that survives a reboot
         self.cni = path / "cni"  # host-local IPAM allocations
         self.agent_config = path / "agent.conf"
         self.kubelet = path / "kubelet"

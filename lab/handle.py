@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -256,13 +257,14 @@ class Lab:
     def power_on(self, name: str, say: Say = _silent) -> None:
         self.call("power-on", say, name=name)
 
-    def reboot(self, name: str, say: Say = _silent) -> None:
+    def reboot(self, name: str, say: Say = _silent, before_network: Sequence[str] = ("true",)) -> None:
         """Reset a node, or boot one that has no power. Returns once its processes are started.
 
         The node loses its kernel's network state, its run directory with OVSDB and Antrea's Pod addresses,
         and its sandboxes. The kubelet calls CNI DEL for each, and creates new ones: see ``wait_pods_ready``.
+        The command ``before_network`` runs on the node before it has its address, like an early systemd unit.
         """
-        self.call("reboot", say, name=name)
+        self.call("reboot", say, name=name, beforeNetwork=shlex.join(before_network))
 
     def change_address(self, name: str, address: str | None = None, say: Say = _silent) -> tuple[str, ...]:
         """Replace a node's address in each IP family, and return the new ones once its Node reports them.

@@ -283,6 +283,7 @@ class Settings:
     namespace: str  # of antrea-controller
     minimum_tls: ssl.TLSVersion | None = None
     cipher_suites: tuple[str, ...] = ()
+    state_path: str = ""  # ANTREA_STATE_DIR, which the manifests set together with the mount
 
     @property
     def tls_key_type(self) -> tls.KeyType | None:
@@ -340,6 +341,11 @@ class Settings:
     @property
     def run_dir(self) -> Path:
         return Path(self.config.run_dir)
+
+    @property
+    def state_dir(self) -> Path:
+        """The directory for state that must survive a reboot. Without one, the run directory."""
+        return Path(self.state_path or self.config.run_dir)
 
     @property
     def audit_log(self) -> Path:
@@ -420,6 +426,7 @@ def _with_environment(settings: Settings) -> Settings:
         settings,
         node_name=value.node_name or os.environ.get("NODE_NAME", "") or os.uname().nodename.lower(),
         pod_name=os.environ.get("POD_NAME", ""),
+        state_path=os.environ.get("ANTREA_STATE_DIR", ""),
         namespace=value.antrea_namespace or os.environ.get("POD_NAMESPACE", "") or settings.namespace,
     )
 

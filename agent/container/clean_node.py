@@ -17,6 +17,7 @@ import click
 
 from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
 from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, ip, is_ovs_port, kind_of, list_links
+from agent.core.nodepolicies import saved
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
 from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
 from agent.features.encryption.ipsec import xfrm
@@ -32,12 +33,14 @@ from agent.host.upstream import remove_leftovers
 from agent.net.wellknown import EGRESS_LINK, SECONDARY_BRIDGE_ALIAS
 
 RUN_DIR = "var/run/antrea"  # below the host's root
+STATE_DIR = "var/lib/antrea"
 OVS_RUN_DIR = f"{RUN_DIR}/openvswitch"
 _OVS_TUNNELS = ("genev_sys_", "vxlan_sys_", "gre_sys", "ip6gre_sys")
 
 
 def remove_files(host: Path) -> None:
     """Delete the CNI configuration, the plugin and the agent's state. Raises OSError."""
+    saved.remove(host / STATE_DIR)
     remove_paths(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER))
     for directory in bin_directories(host):
         remove_plugin(directory)

@@ -41,7 +41,7 @@ CREATED_BY_CONTROLLER = (
 )
 # The controller generates these Secrets if the key is true. Otherwise they are the user's.
 _GENERATED_IF = {"antrea-controller-tls": "selfSignedCert", "antrea-ipsec-ca": "ipsecCSRSigner.selfSignedCA"}
-_RUN_DIR = "/var/run/antrea"
+_DIRECTORIES = {"host-var-run-antrea": "/var/run/antrea", "host-var-lib-antrea": "/var/lib/antrea"}
 _AGGREGATOR_NAMESPACE = "/api/v1/namespaces/flow-aggregator"
 _AGGREGATOR_TIMEOUT = 60.0  # seconds
 
@@ -53,13 +53,13 @@ def clean_node(settings: Settings) -> list[str]:
 def privileged_command(
     image: str, words: Sequence[str], hosts: Hosts, installed: existing.Existing
 ) -> NodeCommand:
-    """Return a command that can change a Node's network, CNI directories and run directory."""
+    """Return a command that can change a Node's network, its CNI directories and the agent's state."""
     pod = existing.agent_pod_spec(installed)
-    run_dir = host_paths(pod).get("host-var-run-antrea", _RUN_DIR)
+    state = {f"/host{path}": host_paths(pod).get(volume, path) for volume, path in _DIRECTORIES.items()}
     return NodeCommand(
         image,
         words,
-        hosts.mounts() | {f"/host{_RUN_DIR}": run_dir, "/host/proc": "/proc"},
+        hosts.mounts() | state | {"/host/proc": "/proc"},
         modifies_host=True,
         privileged=True,  # to reach the host's D-Bus and iptables lock through /proc/1/root
         environment={"XTABLES_LOCKFILE": "/host/proc/1/root/run/xtables.lock"},

@@ -57,6 +57,7 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: ANTREA_STATE_DIR, value: /var/lib/antrea} # policies for Nodes survive a reboot there
           ports: [{name: api, containerPort: 10350, protocol: TCP}]
           resources: {requests: {cpu: 200m, memory: 128Mi}}
           startupProbe:
@@ -83,6 +84,7 @@ spec:
             - {name: host-var-run-antrea, mountPath: /var/run/openvswitch, subPath: openvswitch}
             # host-local's IP allocations.
             - {name: host-var-run-antrea, mountPath: /var/lib/cni, subPath: cni}
+            - {name: host-var-lib-antrea, mountPath: /var/lib/antrea}
             - {name: host-var-log-antrea, mountPath: /var/log/antrea}
             - {name: host-proc, mountPath: /host/proc, readOnly: true}
             - {name: host-var-run-netns, mountPath: /host/var/run/netns, readOnly: true, mountPropagation: HostToContainer}
@@ -119,6 +121,7 @@ spec:
         - {name: host-proc, hostPath: {path: /proc}}
         - {name: host-var-run-netns, hostPath: {path: /var/run/netns}}
         - {name: host-var-run-antrea, hostPath: {path: /var/run/antrea, type: DirectoryOrCreate}}
+        - {name: host-var-lib-antrea, hostPath: {path: /var/lib/antrea, type: DirectoryOrCreate}}
         - {name: host-var-log-antrea, hostPath: {path: /var/log/antrea, type: DirectoryOrCreate}}
         - {name: host-lib-modules, hostPath: {path: /lib/modules}}
         - {name: xtables-lock, hostPath: {path: /run/xtables.lock, type: FileOrCreate}}

@@ -266,6 +266,7 @@ def agent(
         (script("antrea-agent"), "--config", str(node.agent_config), "--log_dir", str(node.log)),
         node.log / "antrea-agent.log",
         env={"NODE_NAME": node.name, "POD_NAME": f"antrea-agent-{node.name}", "POD_NAMESPACE": "kube-system"}
+        | {"ANTREA_STATE_DIR": str(node.state)}
         | (ipsec.agent_environment(directory) if facts.encryption == "ipsec" else {}),
         netns=netns.path_of(directory.node_netns(node.name)),
     )

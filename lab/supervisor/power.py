@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from lab.journal import Journal
 from lab.nodes import netns, ovs, topology
+from lab.shell import run
 from lab.supervisor.control import Progress, text
 
 if TYPE_CHECKING:
@@ -47,9 +49,14 @@ class Power:
 
     async def _on_reboot(self, request: dict[str, Any], progress: Progress) -> None:
         async with self._lab.changing_nodes:
+            name = self._node(request)
+            command = shlex.split(text(request, "beforeNetwork", "true"))
             await self._on_off(request, progress)
-            await self._erase_volatile_state(self._node(request))
-            await self._on_on(request, progress)
+            await self._erase_volatile_state(name)
+            try:
+                await run(["ip", "netns", "exec", self._lab.directory.node_netns(name), *command])
+            finally:
+                await self._on_on(request, progress)
 
     async def _erase_volatile_state(self, name: str) -> None:
         """Replace the node's network namespace, remove those of its Pods, and empty its /var/run."""

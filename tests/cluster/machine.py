@@ -38,7 +38,7 @@ exec cat
 # What a node keeps, at the places where programs and hostPath volumes look for it.
 PLACES = (
     "/etc/cni", "/opt/cni", "/var/lib/kubelet", "/var/lib/containerd", "/var/lib/cni", "/var/log",
-    "/lib/modules",
+    "/var/lib/antrea", "/lib/modules",
 )  # fmt: skip
 GRACE = 10.0
 

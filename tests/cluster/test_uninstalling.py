@@ -59,7 +59,7 @@ for line in sys.stdin:
     print(get(lasting, line.strip()), get(connect(), line.strip()), flush=True)
 """
 NODE_STATE = """
-ls -A /etc/cni/net.d /opt/cni/* | grep antrea || true; ls -A /var/run/antrea
+ls -A /etc/cni/net.d /opt/cni/* | grep antrea || true; ls -A /var/run/antrea; ls -A /var/lib/antrea
 nft list tables | grep antrea || true
 ip -brief link | grep -E 'antrea|ovs|br-int|br-secondary|PROMISC' || true
 ip route show table all | grep -E 'proto 9[78]|^10\\.' || true

@@ -60,7 +60,8 @@ def test_node_port_local(reader: LabReader) -> None:
 
 
 def test_node_policies(reader: LabReader) -> None:
-    reader.follow("tasks/node-policies.md", {"nft delete": ON_NODE})
+    # e2e/test_node_policy_reboot.py recovers from a lockout, and vm/test_stock_nodes.py installs the unit.
+    reader.follow("tasks/node-policies.md", only=["Try it in a lab"])
 
 
 def test_traceflow(reader: LabReader) -> None:

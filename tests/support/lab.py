@@ -18,6 +18,13 @@ from tests.support.patience import stretched
 from tests.support.periods import lab_configs
 
 
+def reboot_with_unit(lab: Lab, node: str) -> None:
+    """Reboot a node as if it had the systemd unit that loads the saved Node policies."""
+    script = Path(__file__).parents[2] / "deploy/node-policies/antrea-node-policies"
+    state = lab.directory.node(node).state
+    lab.reboot(node, before_network=["env", f"ANTREA_STATE_DIR={state}", str(script)])
+
+
 @contextmanager
 def running_lab(
     prefix: str = "t",

@@ -1,5 +1,5 @@
 """Enforce Antrea-native policies that are applied to Nodes (feature gate NodeNetworkPolicy).
 
 These rules filter the host's own traffic in one nftables table, not in OVS. ``ruleset`` renders the table,
-and ``enforcement`` reconciles it.
+``enforcement`` reconciles it, and ``saved`` keeps it across reboots.
 """

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
 from agent.core.nodepolicies.ruleset import Ruleset, check, ruleset
+from agent.core.nodepolicies.saved import SavedPolicies
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, NftMissing, Table
@@ -34,8 +35,8 @@ class PodRules(Protocol):
 class NodePolicies:
     """Enforces rules applied to the Node in nftables, and passes all others to the OVS pipeline.
 
-    The previous agent's table stays until ``known`` returns true. An nftables failure does not block Pod
-    rules: it is reported in the affected policies' status and retried.
+    The previous agent's table, or the saved one, stays until ``known`` returns true. An nftables failure does
+    not block Pod rules: it is reported in the affected policies' status and retried.
 
     No policy selects a Node whose object is deleted, so no rule is removed while ``node_is_missing``.
     """
@@ -48,12 +49,13 @@ class NodePolicies:
         known: Callable[[], bool],
         enabled: bool = True,
         exceptions: Sequence[str] = (),
+        saved: SavedPolicies | None = None,
     ) -> None:
         """Wrap the OVS pipeline: ``pods`` takes Pod rules, ``commit`` installs them, and ``refused`` returns
         a rule's errors.
 
         Node rules may be set only if ``enabled`` (the feature gate). Traffic that matches one of the nftables
-        expressions in ``exceptions`` bypasses them.
+        expressions in ``exceptions`` bypasses them. ``saved`` keeps the table across reboots.
         """
         self._pods = pods
         self._commit_pods = commit
@@ -61,6 +63,9 @@ class NodePolicies:
         self._known = known
         self._enabled = enabled
         self._exceptions = exceptions
+        self.saved = saved
+        self._saved_is_loaded = False
+        self._incomplete = False  # whether the first full state may be known, but not yet set here
         self._rules: dict[str, PolicyRule] = {}
         self._removed: dict[str, PolicyRule] = {}  # deleted, but still enforced
         self._retaining = False  # whether rules stay because the Node object is missing
@@ -95,6 +100,8 @@ class NodePolicies:
 
     async def commit(self) -> None:
         """Apply all changes; ``failures`` reports the rules that failed. Pipeline errors propagate."""
+        if self._known():
+            self._incomplete = False
         async with self._one_at_a_time:
             if self._changed:
                 await self._bring_about()
@@ -137,8 +144,24 @@ class NodePolicies:
                 self._counted.append((present.counters[place], packets - before[0], size - before[1]))
         self._read = dict(enumerate(found))
 
+    def keep_table_until(self, supervisor: Supervisor, realized: Callable[[], Awaitable[None]]) -> None:
+        """Keep the present table until the first full state is committed, or ``realized`` returns.
+
+        ``known`` is true before that state's rules are set, and a state without policies causes no commit.
+        """
+
+        async def wait() -> None:
+            await realized()
+            self._incomplete = False
+            self._loop.trigger_now()
+
+        self._incomplete = True
+        supervisor.start("node-policies-sync", wait)
+
     def start(self, supervisor: Supervisor, netlink: Netlink, on_failures: Callable[[], None]) -> None:
         """Start the task that repairs the nftables table, or remove the table if the feature is disabled."""
+        if self.saved is not None:
+            supervisor.start("saved-node-policies", self.saved.loop.run)
         if self._enabled:
             supervisor.start("node-policies", lambda: self.run(netlink, on_failures))
         else:
@@ -156,9 +179,13 @@ class NodePolicies:
 
     async def _repair(self, on_failures: Callable[[], None]) -> float | None:
         async with self._one_at_a_time:
-            disturbed = self._table.disturbed() and self._present is not None
+            disturbed = self._table.disturbed()
             if disturbed:
-                self._present = None
+                self._present, self._saved_is_loaded = None, False
+            if self.saved is not None and not self._has_all_rules() and not self._saved_is_loaded:
+                self._saved_is_loaded = await self.saved.load(self._table)
+                if not self._saved_is_loaded:
+                    raise Retry
             before = self._failure
             if disturbed or self._changed or self._failure or self._retaining:
                 await self._bring_about()
@@ -168,9 +195,12 @@ class NodePolicies:
             raise Retry
         return RECHECK if self._retaining else None
 
+    def _has_all_rules(self) -> bool:
+        return self._known() and not self._incomplete
+
     async def _bring_about(self) -> None:
         """Write the rules to the table, and record any error for ``failures``."""
-        if not self._known():
+        if not self._has_all_rules():
             return
         self._changed = False
         rules = list(self._rules.values())
@@ -213,6 +243,8 @@ class NodePolicies:
             await self._table.change(self._table.text(wanted.text()))
             self._read = {}
         self._present = wanted
+        if self.saved is not None:
+            self.saved.save(wanted.text)
 
     async def _patch(self, present: Ruleset, wanted: Ruleset) -> bool:
         """Update the address sets. Return whether that succeeded."""

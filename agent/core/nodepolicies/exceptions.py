@@ -6,7 +6,11 @@ could never be removed.
 
 from __future__ import annotations
 
-from agent.config import AgentConfig
+from contextlib import suppress
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from agent.config import AgentConfig, Settings
 from agent.config.multicluster import WIREGUARD_PORT
 from agent.net.model import TrafficMode, TunnelUse
 from agent.net.tunnels import Tunnels
@@ -25,6 +29,32 @@ def exceptions(config: AgentConfig, mode: TrafficMode, egress: bool = False) -> 
     ports = exempt_ports(config, mode, egress)
     found += [f"{protocol} dport {{ {', '.join(map(str, sorted(ports[protocol])))} }}" for protocol in ports]
     return tuple(found)
+
+
+def boot_exemptions(settings: Settings, api_url: str) -> dict[str, list[str]]:
+    """Return nftables matches, by hook, for the traffic that passes the saved rules after a reboot.
+
+    A booting Node has no established connections. It must get its addresses, and the agent must reach the
+    Kubernetes API, before a controller can replace the rules.
+    """
+    own = exceptions(settings.config, settings.traffic_mode, settings.egress)
+    incoming = [
+        "meta nfproto ipv4 udp sport 67 udp dport 68",
+        "ip6 daddr fe80::/10 udp dport 546",  # DHCPv6 servers may use any source port
+        "icmpv6 type mld-listener-query",  # switches need MLD to deliver neighbor discovery
+    ]
+    outgoing = [
+        "meta nfproto ipv4 udp sport 68 udp dport 67",
+        "meta nfproto ipv6 udp sport 546 udp dport 547",
+        "icmpv6 type { mld-listener-report, mld-listener-done, mld2-listener-report }",
+    ]
+    api = urlsplit(api_url)
+    with suppress(ValueError):  # a host name
+        address, port = ip_address(api.hostname or ""), api.port or (443 if api.scheme == "https" else 80)
+        # The original destination, because kube-proxy has translated a ClusterIP before this hook.
+        destination = f"{'ip' if address.version == 4 else 'ip6'} daddr {ip_address(address.packed)}"
+        outgoing.append(f"meta l4proto tcp ct original {destination} ct original proto-dst {port}")
+    return {"input": [*own, *incoming], "output": [*own, *outgoing]}
 
 
 def exempt_ports(config: AgentConfig, mode: TrafficMode, egress: bool = False) -> dict[str, set[int]]:

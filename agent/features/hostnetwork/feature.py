@@ -37,6 +37,10 @@ class HostNetwork(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._firewall.start(supervisor)
+        if saved := self.agent.rules.saved:
+            saved.on_problems = lambda problems: self._report("saved-node-policies", problems)
+            if saved.problem:
+                saved.on_problems([saved.problem])
         supervisor.start("eks", self._marks.loop.run if self._marks else _remove_marks)
         proc = Path("/", self.agent.settings.config.host_proc_path_prefix, "proc")
         if runtime := containerruntime.find(proc):

@@ -101,6 +101,8 @@ class NetworkPolicies(Feature):
         supervisor.start("isolation", lambda: isolation.release(self._switch.programmer, self.wait_synced))
         supervisor.start("pod-names", self._names.run)
         self._policies.start_reconciling(supervisor)
+        if not self._declared:
+            self.agent.rules.keep_table_until(supervisor, self.wait_synced)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
 
     async def wait_synced(self) -> None:

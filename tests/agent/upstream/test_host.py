@@ -133,6 +133,8 @@ def test_hand_back_keeps_forwarding_and_node_policies(net: Network, tmp_path: Pa
         "opt/cni/bin/antrea": False,
         "opt/cni/bin/antrea.d/python": False,
         "opt/cni/bin/portmap": True,
+        "var/lib/antrea/node-policies.nft": False,
+        "var/lib/antrea/other": True,
         "var/run/antrea/cni/networks/antrea/10.77.1.2": True,
         "var/run/antrea/flow-round.json": False,
         "var/run/antrea/networkpolicy/egress-groups/uid": False,
