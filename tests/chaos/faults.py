@@ -18,6 +18,7 @@ from runtime import userfiles, yamlwriting
 from tests.chaos.cluster import Cluster
 from tests.chaos.recovery import require
 from tests.chaos.schedule import AGENTS, NODES, Fault
+from tests.support.lab import reboot_with_unit
 
 
 def inject(
@@ -64,7 +65,7 @@ def inject(
             lab.power_off(target)
             repairs.callback(lab.power_on, target)
         case "reboot":
-            lab.reboot(target)
+            reboot_with_unit(lab, target)
         case "change-address":
             lab.change_address(target)
         case "reregister":

@@ -18,7 +18,7 @@ FAULTS = [Fault(kind, target) for kind, targets in TARGETS.items() for target in
     ("symptom", "needs", "kinds"),
     [
         (Symptom.LEAK, ~Needs.NODE_POLICY, set()),
-        (Symptom.LEAK, Needs.NODE_POLICY, {"reboot"}),
+        (Symptom.LEAK, Needs.NODE_POLICY, set()),
         (Symptom.BROKEN, Needs.NFTABLES, {"power-off", "reboot"}),
         (Symptom.BROKEN, Needs.SURICATA, {"power-off", "reboot", "rollback"}),
         (Symptom.UNAVAILABLE, Needs.SURICATA, {"power-off", "reboot", "ovs-gone", "rollback"}),
@@ -127,11 +127,12 @@ def test_a_cordon_explains_nothing(symptom: Symptom) -> None:
     assert exception_for(symptom, route, [Fault("cordon", "node-2")]) is None
 
 
-def test_a_reboot_explains_no_denied_packet_once_policies_are_enforced(tmp_path: pathlib.Path) -> None:
+def test_a_flush_during_a_boot_explains_no_leak_once_policies_are_enforced(tmp_path: pathlib.Path) -> None:
     report = Report(tmp_path / "events")
     path = Path("ssh", Host("", ""), Host("", ""), 22, Route(frozenset({"node-2"}), Needs.NODE_POLICY))
     seen = [Observation(path, Symptom.LEAK, time, f"at {time}") for time in (1, 3)]
-    report.add_observations(seen, [Fault("reboot", "node-2")], recovered=9, enforced=2)
+    faults = Episode.parse("reboot:node-2,flush-nftables:node-2").faults
+    report.add_observations(seen, faults, recovered=9, enforced=2)
     (violation,) = report.violations
     assert "at 3" in violation
 

@@ -69,6 +69,9 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
     unprotected = flushed & rolled_back and Needs.NFTABLES in route.needs
     if unprotected and symptom is not Symptom.WRONG_ANSWER:
         return "the older release does not protect its nftables rules"
+    rebooted = {fault.host for fault in faults if fault.kind == "reboot"}
+    if symptom is Symptom.LEAK and Needs.NODE_POLICY in route.needs and flushed & rebooted:
+        return "a booting node has no protected copy of its saved rules until its agent has started"
     if symptom is Symptom.BROKEN and {"ovs-gone", "rollback"} <= without_agent:
         return "the older release stores no conntrack snapshot"
     reasons = (_exception(symptom, route, fault) for fault in faults)
@@ -101,8 +104,6 @@ def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:
 
 def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
     needs = route.needs
-    if symptom is Symptom.LEAK and fault.kind == "reboot" and Needs.NODE_POLICY in needs:
-        return "a node boots without nftables rules"
     if fault.kind == "rollback" and Needs.STRICT_EGRESS in needs and fault.host in route.pods:
         return "the older release ignores strictEnforcement"
     if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):
