@@ -45,6 +45,10 @@ def reader(lab: Lab, file: Path, tmp_path: Path) -> LabReader:
     return made
 
 
+def has_rule(lab: Lab) -> bool:
+    return "dport 22" in lab.run_on_node("node-1", ["nft", "list", "ruleset"]).stdout
+
+
 def test_rules_return_without_api_or_controller_and_end_with_the_policy(
     lab: Lab, reader: LabReader, file: Path
 ) -> None:
@@ -53,6 +57,8 @@ def test_rules_return_without_api_or_controller_and_end_with_the_policy(
     lab.kill("api", "SIGSTOP")
     try:
         lab.reboot("node-1")
+        wait_until(lambda: has_rule(lab), timeout=180)
+        lab.kill("api", "SIGCONT")  # the probe needs it
         reader.run(CLOSED)
     finally:
         lab.kill("api", "SIGCONT")
@@ -81,7 +87,7 @@ def test_the_console_commands_end_a_lockout(lab: Lab, reader: LabReader, file: P
     lab.stop_process(CONTROLLER)
     try:
         reboot_with_unit(lab, "node-1")
-        assert "dport 22" in lab.run_on_node("node-1", ["nft", "list", "ruleset"]).stdout
+        assert has_rule(lab)
         wait_until(lambda: log.read_text().count("is ready") > starts, timeout=180)
         reader.run(CLOSED)
         [commands] = code(PAGE, "Recover from a lockout")

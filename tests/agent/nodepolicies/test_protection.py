@@ -29,6 +29,7 @@ from tests.agent.nodepolicies.test_packets import (  # noqa: F401
     into,
     policies,
 )
+from tests.agent.nodepolicies.test_saved import REJECT_80, Node
 from tests.support.nft import add_newer_set, without_empty_table
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -104,6 +105,17 @@ async def test_a_flush_leaves_the_latest_rules_in_force(hosts, policies, nft):
     await policies.commit()
     assert connect(hosts, "other", "node", 80) == "connected"
     assert nft("list tables") == ""
+
+
+async def test_saved_rules_are_protected_until_a_controller_replaces_them(hosts, nft, tmp_path):
+    node = Node(hosts, tmp_path)
+    await node.save_and_reboot(REJECT_80)
+    await Table("inet antrea-policies").remove()  # a reboot deletes the copy too
+    assert await node.saved().load()
+    nft("flush ruleset")
+    assert node.closed_ports() == [80]
+    async with node.agent():
+        await eventually(lambda: nft("list tables"), equals="")
 
 
 async def test_a_set_of_a_newer_nft_does_not_crash_the_owner(policies, supervisor, owner, nft, run_dir):
