@@ -10,6 +10,7 @@ import pytest
 
 from tests.cluster.machine import MachineError
 from tests.deploy.image import NAME
+from tests.docs.pages import ROOT, code
 from tests.support.waiting import wait_until
 from tests.vm import paths
 from tests.vm.cluster import MANIFESTS, GuestCluster
@@ -169,6 +170,26 @@ def test_node_policy_is_enforced_and_the_hosts_nft_can_list_it(cluster):
     assert all("table inet antrea-policies" in listing for listing in cluster.shell("nft list ruleset"))
 
 
+def test_unit_loads_the_saved_node_policy_before_the_network_starts(cluster):
+    def install_and_reboot(node: Guest) -> None:
+        for file in (ROOT / "deploy/node-policies").iterdir():
+            write = 'mkdir -p deploy/node-policies; printf %s "$2" >"deploy/node-policies/$1"'
+            node.shell(write, file.name, file.read_text())
+        node.shell(*code("tasks/node-policies.md", "Load the rules before the network starts"))
+        node.shell("grep -q 10250 /var/lib/antrea/node-policies.nft")
+        node.reboot()
+
+    cluster.on_each(install_and_reboot)
+    for node in cluster.nodes:
+        assert "Loaded /var/lib/antrea/" in node.shell("journalctl -b -t antrea-node-policies")
+        show = 'systemctl show --value -p "ExecMain$1TimestampMonotonic" "$2"'
+        loaded = int(node.shell(show, "Exit", "antrea-node-policies"))
+        assert 0 < loaded < int(node.shell(show, "Start", node.network_manager))
+        assert "dport 10250" in node.shell("nft list table inet antrea-policies")
+    paths.wait_until_right(cluster, TIMEOUT)
+    cluster.wait_until_healthy()
+
+
 def test_agent_restores_and_logs_the_routing_rules_that_systemd_networkd_deletes(cluster):
     first = cluster.nodes[0]
     rules = cluster.shell("ip rule | sort")
@@ -185,3 +206,4 @@ def test_uninstall_leaves_no_device_rule_or_plugin(cluster):
         ls -R /etc/cni/net.d /usr/lib/cni
         find /etc/firewalld; } | grep -iE 'antrea|ovs' || true"""
     assert cluster.shell(state) == ["", ""]
+    assert cluster.shell("ls -A /var/lib/antrea") == ["", ""]
