@@ -114,6 +114,11 @@ class NodePolicies:
         """Whether nftables has the complete set of rules, or the feature is disabled."""
         return not self._enabled or (self._present is not None and not self._changed and not self._failure)
 
+    @property
+    def has_outdated_peers(self) -> bool:
+        """Whether the table may lack changed addresses, because the last write has failed."""
+        return bool(self._failure and self._rules)
+
     def failures(self, rule_id: str) -> Sequence[object]:
         """Return the rule's current errors."""
         if rule_id in self._rules:

@@ -41,8 +41,7 @@ class NetworkPolicies(Feature):
         self._declared = False  # whether the first flows include all policies
         if not agent.settings.external:
             agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
-        programmer = agent.switch.programmer
-        agent.policies.channel.has_stale_rules = lambda: bool(programmer.unclaimed_conjunctions())
+        agent.policies.channel.has_stale_rules = self._has_stale_rules
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         config, file = agent.settings.config, audit_file(agent.settings)
         percent = config.namespace_limits.packet_in_percent
@@ -80,6 +79,9 @@ class NetworkPolicies(Feature):
             lambda: None if agent.policies.connected else "the controller is not connected",
             live=False,
         )
+
+    def _has_stale_rules(self) -> bool:
+        return bool(self._switch.programmer.unclaimed_conjunctions()) or self.agent.rules.has_outdated_peers
 
     async def restore(self) -> None:
         self._packets.start(self.agent.supervisor)

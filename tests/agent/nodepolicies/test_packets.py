@@ -234,12 +234,14 @@ async def test_rules_of_pods_go_on_when_the_packet_filter_fails(
     (failure,) = policies.failures("node")
     assert "the command nft is missing" in str(failure)
     assert policies.failures("pod") == ["pod is refused"]
+    assert policies.has_outdated_peers
 
     monkeypatch.undo()
     better = asyncio.Event()
     async with running(policies, better.set):
         await asyncio.wait_for(better.wait(), 20)
     assert policies.failures("node") == []
+    assert not policies.has_outdated_peers
     assert connect(hosts, "other", "node", 80) == "dropped"
 
 
