@@ -24,6 +24,7 @@ MAX_STUCK_NODES: Final = 64
 MAX_CLAIMS: Final = 1024
 MAX_ADDRESSES: Final = 512  # in one AddressQuery
 MAX_LATE_NODES: Final = 2000  # for one Pod
+BURST: Final = 5  # urgent acknowledgements that an agent may send without a pause
 MAX_AGENT_MESSAGE: Final = 1 << 20  # bytes
 MAX_CONTROLLER_MESSAGE: Final = 16 << 20
 
@@ -37,8 +38,13 @@ def version_of(resource_version: str) -> int:
 
 
 def acknowledgement_interval(nodes: int) -> float:
-    """Return the least seconds between an agent's acknowledgements: 5,000 a second in the whole cluster."""
+    """Return the least mean seconds between an agent's acknowledgements: 5,000 a second in the cluster."""
     return nodes / 5000
+
+
+def routine_interval(nodes: int) -> float:
+    """Return the seconds between those that no Pod waits for: 500 a second in the cluster."""
+    return nodes / 500
 
 
 def longest_wait(nodes: int) -> float:
@@ -75,11 +81,13 @@ class Checkpoint(_Struct, frozen=True):
     """Ends a batch. ``ended`` has all Pods of the receiving Node that its agent must still disconnect.
 
     ``min_version`` is that of the newest Pod event. Unlike the version of a list, every replica reaches it.
+    It is ``urgent`` if a new Pod may be waiting for the acknowledgement.
     """
 
     position: Position = Position()
     min_version: int = 0
     ended: tuple[EndedPod, ...] = ()
+    urgent: bool = False
 
     def frame(self) -> bytes:
         return watch_frame(CHECKPOINT, msgspec.json.encode(self))

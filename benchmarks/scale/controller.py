@@ -227,6 +227,8 @@ class Bench:
             "statistics": PERIOD * factor,
             "acknowledge": acknowledge,
             "interval": holds.acknowledgement_interval(self.dataset.nodes),
+            "routine": holds.routine_interval(self.dataset.nodes),
+            "burst": holds.BURST,
             "factor": factor,
             "prefixes": {node_name(number): address_prefix(number) for number in range(self._agents)},
         }

@@ -6,6 +6,7 @@ The WebSocket is open while the watch is, if the controller sends checkpoints (`
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
@@ -18,6 +19,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -28,6 +30,25 @@ _decode = msgspec.json.Decoder(holds.FromController).decode
 
 async def _no_pods(ended: Sequence[EndedPod]) -> tuple[str, ...]:
     return ()
+
+
+class _Pacer:
+    """Spaces acknowledgements, because each one costs the controller a read and a wake-up."""
+
+    def __init__(self) -> None:
+        self._sent_at = self._repaid_at = -math.inf
+
+    def reserve(self, nodes: int, urgent: bool) -> float:
+        """Return 0 and count an acknowledgement if one may be sent now. Otherwise return the delay."""
+        now, interval = loop_time(), holds.acknowledgement_interval(nodes)
+        if urgent:
+            due = self._repaid_at - (holds.BURST - 1) * interval
+        else:
+            due = self._sent_at + holds.routine_interval(nodes)
+        if due > now:
+            return due - now
+        self._sent_at, self._repaid_at = now, max(now, self._repaid_at) + interval
+        return 0
 
 
 class ControllerChannel:
@@ -42,8 +63,10 @@ class ControllerChannel:
         self.listeners: list[Callable[[holds.FromController | Checkpoint], None]] = []
         # Returns the addresses of those ended Pods that stay connected, once the others are disconnected.
         self.still_running: Callable[[Sequence[EndedPod]], Awaitable[tuple[str, ...]]] = _no_pods
-        self.has_stale_rules: Callable[[], bool] = lambda: False  # flows of the previous agent
+        self.has_stale_rules: Callable[[], bool] = lambda: False  # rules that the checkpoints have replaced
         self._realized: Checkpoint | None = None
+        self._urgent_version = 0  # of the last urgent checkpoint
+        self._pacer = _Pacer()
         self._advanced = asyncio.Event()
         self._watching = False
         self._interrupted = False  # the watch has ended since the WebSocket was opened
@@ -80,6 +103,8 @@ class ControllerChannel:
     # --- called by the policy controller ---
 
     def note_received(self, checkpoint: Checkpoint) -> None:
+        if checkpoint.urgent or not self._watching:  # Pods may have been held while there was no watch
+            self._urgent_version = checkpoint.position.version
         if not self._watching:
             self._watching = True
             self._connection.trigger_now()
@@ -105,10 +130,15 @@ class ControllerChannel:
         if self.has_stale_rules():
             return 0.2
         message = holds.Acknowledgement(checkpoint.position, await self.still_running(checkpoint.ended))
-        is_new = message != self._latest.get(holds.Acknowledgement)
-        self.acknowledger.cooldown = holds.acknowledgement_interval(self.cluster_size()) if is_new else 0
-        if is_new:
-            self.send(message)
+        last = self._latest.get(holds.Acknowledgement)
+        if message == last:
+            return None
+        is_awaited = (
+            not isinstance(last, holds.Acknowledgement) or last.position.version < self._urgent_version
+        )
+        if delay := self._pacer.reserve(self.cluster_size(), is_awaited or bool(checkpoint.ended)):
+            return delay
+        self.send(message)
         return None
 
     async def _exchange(self) -> float | None:

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence, Set
 from typing import Final
 
+from msgspec.structs import replace
+
 from apis.controlplane.holds import MAX_STUCK_NODES, Checkpoint, Position, version_of
 from apis.controlplane.records import GroupDelta
 from apis.kubernetes.core import Node
@@ -48,7 +50,8 @@ class Checkpoints:
         self.pods = PodTracker(graph, progress, markers.uid)
         self.stale = StaleAddresses(progress)
         self.current = Checkpoint()  # of the last published batch
-        self._frame = self.current.frame()
+        self._frames: dict[bool, bytes] = {}  # of ``current``, by urgency
+        self._awaited: set[str] = set()  # the Nodes that new Pods wait for, until they are sent those Pods
         # Called after each batch, with the Nodes whose Pods have changed addresses.
         self.listeners: list[Callable[[Set[str]], None]] = []
         self._listed = False  # the current batch ends a list of Pods
@@ -66,10 +69,13 @@ class Checkpoints:
 
     def of(self, node: str) -> bytes:
         """Return the encoded checkpoint for a Node's stream."""
-        if not (lingering := self.pods.lingering.get(node)):
-            return self._frame
-        ended = tuple(each.pod for each in lingering.values())
-        return Checkpoint(self.current.position, self.current.min_version, ended).frame()
+        urgent = node in self._awaited
+        if lingering := self.pods.lingering.get(node):
+            ended = tuple(each.pod for each in lingering.values())
+            return replace(self.current, ended=ended, urgent=urgent).frame()
+        if urgent not in self._frames:
+            self._frames[urgent] = replace(self.current, urgent=urgent).frame()
+        return self._frames[urgent]
 
     # --- inputs ---
 
@@ -109,34 +115,39 @@ class Checkpoints:
         if self._listed:
             self._listed = False
             self.stale.assume_all(self.pods.version, self._stores.spanned_nodes(ADDRESS_GROUPS))
+            self._awaited |= self.stale.unknown_nodes()
         await self._record_removals(changes, batch)
         async for key in paced(batch.relabelled):
             if (endpoint := self._graph.pod(*key)) is not None:
                 self._markers.repeat(endpoint.node, key)
-        nodes = self._stores.take_notified_nodes() | batch.nodes
-        # A claim waits for these Nodes, even if their groups already have the address.
-        spans: dict[str, frozenset[str]] = {}
-        async for key in paced(batch.announced):
-            if (endpoint := self._graph.pod(*key)) is not None:
-                nodes.add(endpoint.node)
-                spans |= peer_groups(endpoint)
-                for address in addresses_of(endpoint):
-                    nodes.update(*(behind for _, behind in self.stale.groups(address)))
-        nodes.update(*spans.values())
+        await self._note_awaited(batch.announced)
         previous, position = self.current.position, self._position()
         self.current = Checkpoint(position, min(self.pods.newest, position.version))
-        self._frame = self.current.frame()
+        self._frames = {}
         pace = UrgentPace()
-        for node in nodes:
+        for node in self._stores.take_notified_nodes() | batch.nodes | self._awaited:
             self._send(node)
             if pace.due():
                 await pace.yield_to_loop()
+        if position.version >= self.pods.newest:
+            self._awaited = set()
         if position != previous:
             self.catch_up.trigger()
         for node in batch.nodes:  # its agent may have acknowledged to a faster replica
             self._release_if_disconnected(node)
         for listener in self.listeners:
             listener(batch.nodes)
+
+    async def _note_awaited(self, announced: Set[Key]) -> None:
+        """Note the Nodes that these Pods' claims wait for, even if their groups already have the address."""
+        spans: dict[str, frozenset[str]] = {}
+        async for key in paced(announced):
+            if (endpoint := self._graph.pod(*key)) is not None:
+                self._awaited.add(endpoint.node)
+                spans |= peer_groups(endpoint)
+                for address in addresses_of(endpoint):
+                    self._awaited.update(*(behind for _, behind in self.stale.groups(address)))
+        self._awaited.update(*spans.values())
 
     async def _record_removals(self, changes: Sequence[Change], batch: Batch) -> None:
         # The cause need not be a Pod event, so only the next one proves that a Node has this batch.

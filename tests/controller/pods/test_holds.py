@@ -160,3 +160,15 @@ async def test_no_pod_waits_or_is_held(cause):
 async def test_a_node_cannot_claim_for_another_nodes_pod(replica):
     (decision,) = await replica.decisions(await replica.put("job", "n3", "10.0.3.5"))
     assert "does not know such a Pod on Node n1" in decision.refusal
+
+
+@pytest.mark.parametrize("home", ["default", "late"])
+async def test_a_checkpoint_is_urgent_only_where_a_new_pod_waits_for_it(replica, monkeypatch, home):
+    await replica.rule("vault", "Drop", "job")
+    last = {}
+    monkeypatch.setattr(replica.stores, "checkpoint", last.__setitem__)
+    claim = await replica.put("job", "n1", A, home=home)
+    await replica.event("namespaces", home)
+    assert last.keys() == {"n1", "n2"}
+    assert all(b'"urgent"' in each and b'{"version":%d' % claim.version in each for each in last.values())
+    assert b'"urgent"' not in replica.checkpoints.of("n2")

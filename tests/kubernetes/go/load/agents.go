@@ -33,7 +33,9 @@ type Crowd struct {
 	Statistics float64           // period of the statistics reports
 
 	Acknowledge bool              // request checkpoints; otherwise behave like an older agent
-	Interval    float64           // least time between acknowledgements
+	Interval    float64           // least mean time between acknowledgements
+	Routine     float64           // time between those that are not urgent
+	Burst       float64           // urgent ones without a pause
 	Factor      float64           // for the delay before an address is queried again
 	Prefixes    map[string]string // by Node: its Pod addresses without their last byte
 }

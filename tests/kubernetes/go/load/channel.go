@@ -66,6 +66,7 @@ type channel struct {
 	position   json.RawMessage // of the last checkpoint
 	version    int64           // in that position
 	minVersion int64
+	urgent     bool              // a checkpoint since the last acknowledgement was
 	latest     map[string]Answer // by type
 	unsent     map[string]bool
 	claims     map[string]*claim // by container
@@ -97,6 +98,7 @@ func startChannel(a *agent) *channel {
 func (c *channel) query() string {
 	c.lock.Lock()
 	defer c.lock.Unlock()
+	c.urgent = true // for the first checkpoint of that watch
 	return fmt.Sprintf("&checkpoints=1&minPodVersion=%d", c.minVersion)
 }
 
@@ -105,6 +107,8 @@ func (c *channel) realize(document []byte) {
 	checkpoint := struct {
 		Position   json.RawMessage
 		MinVersion int64
+		Ended      []struct{}
+		Urgent     bool
 	}{Position: []byte("{}")}
 	var position struct{ Version int64 }
 	if json.Unmarshal(document, &checkpoint) != nil || json.Unmarshal(checkpoint.Position, &position) != nil {
@@ -113,23 +117,34 @@ func (c *channel) realize(document []byte) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.position, c.version, c.minVersion = checkpoint.Position, position.Version, checkpoint.MinVersion
+	c.urgent = c.urgent || checkpoint.Urgent || len(checkpoint.Ended) > 0
 	c.progress()
 	c.unacknowledged.raise()
 }
 
 func (c *channel) acknowledge() {
 	var last json.RawMessage
+	var sentAt, repaidAt time.Time
+	later := time.AfterFunc(0, c.unacknowledged.raise)
 	for c.unacknowledged.wait(c.ctx) {
 		c.lock.Lock()
-		isNew := !bytes.Equal(last, c.position)
-		if isNew {
-			last = c.position
+		now, due := time.Now(), sentAt.Add(duration(c.Routine))
+		if c.urgent {
+			due = repaidAt.Add(-duration((c.Burst - 1) * c.Interval))
+		}
+		switch {
+		case bytes.Equal(last, c.position):
+			c.urgent = false
+		case due.After(now):
+			later.Reset(due.Sub(now))
+		default:
+			if repaidAt.Before(now) {
+				repaidAt = now
+			}
+			last, c.urgent, sentAt, repaidAt = c.position, false, now, repaidAt.Add(duration(c.Interval))
 			c.send(Answer{"type": "Acknowledgement", "position": last})
 		}
 		c.lock.Unlock()
-		if isNew {
-			c.sleep(c.Interval)
-		}
 	}
 }
 
