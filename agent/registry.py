@@ -12,6 +12,7 @@ from agent.core.feature import Feature
 from agent.features.acceleration.feature import HostNetworkAcceleration
 from agent.features.antreaipam.feature import AntreaIPAM, Bridging
 from agent.features.bgp.feature import BGP
+from agent.features.earlypods.feature import EarlyPods
 from agent.features.egress.feature import Egress
 from agent.features.encryption.ipsec.feature import IPsec
 from agent.features.encryption.wireguard.feature import WireGuard
@@ -69,6 +70,7 @@ FEATURES: tuple[type[Feature], ...] = (
     SupportBundleCollections,
     FileUploads,
     PacketCapture,
+    EarlyPods,
     UpstreamLeftovers,
 )
 

@@ -1,4 +1,4 @@
-"""Report lasting problems of cluster-scoped objects as Warning Events."""
+"""Report lasting problems of API objects as Warning Events."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MAX_NOTE = 1024  # bytes
 class Problem(NamedTuple):
     """A problem of the object ``name``. Each new note causes an Event, so it should not name Pods."""
 
-    name: str
+    name: str  # NAME, or NAMESPACE/NAME
     uid: str
     reason: str
     note: str
@@ -53,7 +53,8 @@ class ProblemReporter:
             self._queue.add(problem)
 
     async def _write(self, problem: Problem) -> None:
-        subject = Subject(self._api_version, self._kind, problem.name, problem.uid)
+        namespace, _, name = problem.name.rpartition("/")
+        subject = Subject(self._api_version, self._kind, name, problem.uid, namespace)
         note = problem.note.encode()[:MAX_NOTE].decode(errors="ignore")
         body = event(subject, "antrea-agent", self._node, "Realize", problem.reason, note, "Warning")
         await self._kube.create(subject.path, body)

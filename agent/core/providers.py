@@ -12,6 +12,7 @@ from typing import Protocol
 
 import msgspec
 
+from agent.core.cni.chained import ChainedAttacher
 from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.requests import Request
 from agent.net.model import IPAddress, PolicyRule
@@ -81,6 +82,10 @@ class FileUploadProvider(ABC):
     @abstractmethod
     async def upload(self, path: Path, url: str, host_key: bytes, username: str, password: str) -> None:
         """Copy a file into the directory at an SFTP URL, with retries. Raises OSError."""
+
+
+class CNIProvider:
+    chained: ChainedAttacher | None = None  # None unless Antrea is chained after a primary plugin
 
 
 class IPAMPluginProvider:

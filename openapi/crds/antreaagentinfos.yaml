@@ -141,6 +141,7 @@ spec:
                   - SecondaryBridgeReady
                   - HostNetworkReady
                   - UpstreamStateRemoved
+                  - PodsProtected
                 status:
                   description: Status of the condition.
                   type: string

@@ -12,17 +12,20 @@ import shutil
 import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
+from apis.antrea.agentinfos import unprotected_pods
+from client.resources import GROUP_EVENTS
 from lab.addressing import routers
 from lab.handle import Lab
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH, KubeletConfig, read
+from tests.e2e import earlypods
 from tests.e2e.policysets import Generator
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
@@ -30,7 +33,7 @@ from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, settled_mods
 from tests.e2e.test_traffic_modes import flows, pod_on, routes, seen_by
 from tests.e2e.underlay import Wiretap
-from tests.support.lab import running_lab
+from tests.support.lab import command, running_lab
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -301,3 +304,61 @@ def test_an_address_that_the_first_plugin_gives_out_again_has_one_owner(lab: Lab
         assert routes(lab, "node-1")["10.10.1.200"] == "antrea-gw0"
         node = str(lab.status()["nodes"][1]["addresses"][0])
         late.namespace.run("ping", "-c1", "-W5", node)
+
+
+async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena: Arena) -> None:
+    """Among them are Pods without a controller, static Pods, and one whose interface has another name."""
+    lab, node = arena.lab, earlypods.NODE
+
+    async def reported() -> tuple[str, list[str]]:
+        condition = await earlypods.protection(arena)
+        return condition.get("reason", condition["status"]), unprotected_pods(condition.get("message", ""))
+
+    async def events(reason: str) -> set[str]:
+        items = json.loads(await arena.client.get(GROUP_EVENTS.path()))["items"]
+        return {
+            "{namespace}/{name}".format(**each["regarding"]) for each in items if each["reason"] == reason
+        }
+
+    def status() -> subprocess.CompletedProcess[str]:
+        words = [command("antctl"), "--kubeconfig", str(lab.kubeconfig), "status"]
+        return subprocess.run(words, capture_output=True, text=True, timeout=stretched(60))
+
+    await eventually(reported, equals=("True", []))
+    with ExitStack() as stack:
+        async with earlypods.before_the_agent(arena) as early:
+            await arena.operate(policy("x", "closed", podSelector={}, policyTypes=["Ingress"]))
+            *ordinary, odd = early
+            rename = "ip link set eth0 down && ip link set eth0 name other"
+            lab.run_on_node(node, ["nsenter", f"--net={odd.netns}", "sh", "-c", rename]).check_returncode()
+            source, destination = pod_on(arena, node, "y"), pod_on(arena, "node-2", "y")
+            kept = [stack.enter_context(earlypods.connection(source, destination, v)) for v in FAMILIES]
+            await asyncio.to_thread(lab.stop_process, "antrea-controller")
+        try:  # without their policies, the Pods keep their network
+            await eventually(reported, equals=("PoliciesNotReceived", [pod.key for pod in early]), timeout=90)
+            assert earlypods.ports(arena) == set()
+            earlypods.exchange(kept[0])
+        finally:
+            await asyncio.to_thread(lab.start_process, "antrea-controller")
+        await eventually(reported, equals=("NotAttachable", [odd.key]), timeout=90)
+        for ends in kept:
+            earlypods.exchange(ends)
+
+    arena.pods.remove(odd)
+    assert await arena.disagreements([("TCP", 80), ("UDP", 80)]) == []
+    await eventually(lambda: events("PodAttachedLate"), equals={pod.key for pod in ordinary})
+    assert odd.key in await events("PodNotProtected")
+    done = await asyncio.to_thread(status)
+    assert (done.returncode, odd.key in done.stdout) == (1, True)
+    await earlypods.delete(arena, [odd])
+    await eventually(reported, equals=("True", []), timeout=30)
+
+    # The runtime knows these Pods by other container IDs, so neither its GC nor its DEL names them.
+    with a_container(lab, "ptp") as runtime:
+        runtime.call("GC", {**runtime.plugins[-1], "cniVersion": "1.1.0", "cni.dev/valid-attachments": []})
+        assert (runtime.errors, len(earlypods.ports(arena))) == ([], len(ordinary))
+    await asyncio.to_thread(kill_and_wait, lab, earlypods.AGENT)
+    assert await arena.disagreements([("TCP", 80)]) == []
+    await earlypods.delete(arena, ordinary)
+    arena.pods = [pod for pod in arena.pods if pod.node != node]
+    await eventually(lambda: (earlypods.ports(arena), routes(lab, node)), equals=(set(), {}), timeout=60)

@@ -27,7 +27,7 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 _NOT_BUILT = re.compile(r'(, )?299 - "(' + remark(r"\w+") + f'|{SWITCHED_OFF})"')
 _OWN_CONDITION = (  # of AntreaAgentInfo
     rb", \"CNIPluginReady\", \"TrafficEncrypted\", \"SecondaryBridgeReady\", \"HostNetworkReady\""
-    rb", \"UpstreamStateRemoved\""
+    rb", \"UpstreamStateRemoved\", \"PodsProtected\""
 )
 
 Case = dict[str, Any]

@@ -3,11 +3,17 @@
 The primary creates the veth pair, addresses and routes, and reports them in ``prevResult``. ADD moves the
 host end into br-int and routes the Node's traffic to the Pod through the gateway. DEL undoes that and leaves
 the veth pair to the primary, whose DEL the runtime calls next.
+
+A Pod that started without Antrea's plugin can be *adopted*: attached in the same way while it runs. Its
+container ID is unknown, so no DEL matches it. It is detached when the primary plugin has deleted its veth.
 """
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Collection
+from dataclasses import dataclass, replace
+from functools import cached_property
 
 import msgspec
 
@@ -15,17 +21,38 @@ from agent.core.cni import primary
 from agent.core.cni.attach import PodAttacher
 from agent.core.cni.dependencies import listed
 from agent.core.cni.errors import CHECK_INTERFACE_FAILURE, INVALID_NETWORK_CONFIG, UNSUPPORTED_FIELD, CNIError
+from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.previous import previous_result
-from agent.core.cni.requests import Request
+from agent.core.cni.requests import NetworkConfig, Request
 from agent.core.cni.results import Attachment
 from agent.core.nodes.podmtu import set_route_mtu
 from agent.host import veth
 from agent.host.netlink import NetworkNamespaceGone
-from agent.net.model import IPInterface, PodInterface
+from agent.net.model import IPAddress, IPInterface, PodInterface
+
+IFNAME = "eth0"  # container runtimes give every Pod's first interface this name
+_ADOPTED = "adopted-"  # precedes the Pod's UID, in place of a container ID
+
+
+def is_adopted(container_id: str) -> bool:
+    return container_id.startswith(_ADOPTED)
+
+
+@dataclass(frozen=True, slots=True)
+class RunningSandbox:
+    netns: str
+    host_end: str
+    pod_end: primary.PodEnd
+    ips: frozenset[IPAddress]
 
 
 class ChainedAttacher(PodAttacher):
     """Attaches Pods whose interfaces and addresses the primary CNI plugin has already created."""
+
+    @cached_property
+    def _host_ends(self) -> KeyedLocks:
+        """Locks by device name, because ADD and `adopt` can meet at one veth with different container IDs."""
+        return KeyedLocks()
 
     def result(self, request: Request, attachment: Attachment) -> bytes:
         """Return the primary plugin's result with the requested CNI version."""
@@ -53,13 +80,62 @@ class ChainedAttacher(PodAttacher):
             lambda ipr: primary.find_pod_end(ipr, request.ifname), request.netns
         )
         name, host_mac = await parts.netlink.run(lambda ipr: primary.find_host_end(ipr, pod_end))
+        async with self._host_ends.hold(name):
+            await self._move(request, name, pod_end, tuple(address.ip for address in addresses))
+        return Attachment(name, host_mac, pod_end.mac, addresses, ())
+
+    async def adopt(
+        self, namespace: str, pod: str, uid: str, ips: tuple[IPAddress, ...], sandbox: RunningSandbox
+    ) -> bool:
+        """Attach a running Pod. Return False, with nothing changed, if the sandbox is no longer that Pod's.
+
+        On CNIError, the Pod may have no network until a later call succeeds.
+        """
+        parts, name = self._parts, sandbox.host_end
+        request = Request(
+            "ADD", _ADOPTED + uid, sandbox.netns, IFNAME, NetworkConfig(), b"", "", pod, namespace, uid
+        )
+        async with self._host_ends.hold(name):
+            try:
+                pod_end = await parts.netlink.run(
+                    lambda ipr: primary.find_pod_end(ipr, IFNAME), sandbox.netns
+                )
+            except (veth.WrongInterface, NetworkNamespaceGone):
+                return False
+            owners = (parts.interfaces.get(name), *map(parts.interfaces.by_ip, ips))
+            if pod_end != sandbox.pod_end or any(
+                each and not is_adopted(each.container_id) for each in owners
+            ):
+                return False
+            await self.detach(request)  # from an earlier sandbox of the Pod
+            await self._or_undone(request, self._move(request, name, pod_end, ips))
+        return True
+
+    async def remove_vanished(self) -> None:
+        """Detach the interfaces whose veth pairs were deleted without a DEL. Raises CNIError and OSError."""
+        interfaces = list(self._parts.interfaces)
+        devices = {name for _, name in await self._parts.netlink.call(socket.if_nameindex)}
+        for interface in (each for each in interfaces if each.name not in devices):
+            async with self._host_ends.hold(interface.name):
+                if self._parts.interfaces.get(interface.name) is interface:
+                    await self._detacher.remove(interface.container_id, [interface.name])
+
+    async def owners(self) -> list[tuple[str, str]]:
+        """Omit adopted Pods, which CNI GC would detach because the runtime knows them by other IDs."""
+        return [owner for owner in await super().owners() if not is_adopted(owner[0])]
+
+    async def _move(
+        self, request: Request, name: str, pod_end: primary.PodEnd, ips: tuple[IPAddress, ...]
+    ) -> None:
+        """Move the host end ``name`` from the host's network stack into the bridge."""
+        parts = self._parts
         interface = PodInterface(
             name=name,
             namespace=request.namespace,
             pod=request.pod,
             container_id=request.container_id,
             mac=pod_end.mac,
-            ips=tuple(address.ip for address in addresses),
+            ips=ips,
             ofport=0,
             pod_uid=request.pod_uid,
             ifname=request.ifname,
@@ -70,21 +146,30 @@ class ChainedAttacher(PodAttacher):
             lambda ipr: primary.configure_pod_end(
                 ipr,
                 request.ifname,
-                with_ipv6=any(address.version == 6 for address in addresses),
+                with_ipv6=any(ip.version == 6 for ip in ips),
                 checksum_offload=self._checksum_offload,
             ),
             request.netns,
         )
         if parts.node.tunnel_ofport:  # the primary plugin leaves no room for the tunnels to other clusters
             await parts.netlink.run(lambda ipr: set_route_mtu(interface, parts.node.mtu, ipr), request.netns)
-        await self._plug(request, interface)
+        await (self._plug_running if is_adopted(request.container_id) else self._plug)(request, interface)
         await parts.route_pods()
-        return Attachment(name, host_mac, pod_end.mac, addresses, ())
+
+    async def _plug_running(self, request: Request, interface: PodInterface) -> None:
+        """Like ``_plug``, but do not wait for other Nodes, which have the addresses from the Pod's status."""
+        self._detacher.stale.pop(interface.name, None)
+        interface = replace(interface, ofport=await self._parts.bridge.add_pod_port(interface, request.netns))
+        self._parts.interfaces.add(interface)
+        await self._await_policies(request, interface)
+        self._parts.connectivity.install_pod(interface)
+        await self._commit(interface.name)
 
     async def _forget_earlier_owners(self, interface: PodInterface) -> None:
-        """Detach other containers with the same IP: the primary may reuse an address without a DEL."""
+        """Detach other containers with the same IP or host end: the primary may reuse both without a DEL."""
         for other in list(self._parts.bridge.pod_interfaces()):
-            if other.container_id != interface.container_id and set(other.ips) & set(interface.ips):
+            collides = other.name == interface.name or set(other.ips) & set(interface.ips)
+            if collides and other.container_id != interface.container_id:
                 await self._detacher.remove(other.container_id, [other.name])
 
     async def check(self, request: Request, previous: Collection[IPInterface], mac: str) -> None:

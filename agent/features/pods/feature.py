@@ -18,7 +18,7 @@ from agent.core.cni.server import CNIServer
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies.readiness import Readiness
-from agent.core.providers import BridgingProvider, HoldProvider, IPAMPluginProvider
+from agent.core.providers import BridgingProvider, CNIProvider, HoldProvider, IPAMPluginProvider
 from agent.features.pods.claims import PodClaims
 from agent.features.pods.deleted import DeletedPods
 from agent.features.pods.hold_report import HoldCollector, summarize
@@ -53,7 +53,7 @@ class BeforeTraffic:
         return readiness
 
 
-class Pods(Feature, HoldProvider):
+class Pods(Feature, CNIProvider, HoldProvider):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         value, node = agent.settings.config, agent.node
@@ -88,6 +88,7 @@ class Pods(Feature, HoldProvider):
             disable_tx_checksum_offload=value.disable_tx_checksum_offload,
             claims=self._claims,
         )
+        self.chained = self._attacher if isinstance(self._attacher, ChainedAttacher) else None
         self._server = CNIServer(
             agent.settings.cni_socket,
             self._attacher,

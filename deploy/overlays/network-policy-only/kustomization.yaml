@@ -2,7 +2,7 @@
 # veth pairs. The last container chains Antrea after it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../../base]
+resources: [../../base, access.yaml]
 configMapGenerator:
   - name: antrea-config
     namespace: kube-system
