@@ -65,6 +65,11 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 )
 @click.option("--skip-connectivity-check", is_flag=True, help="do not test the network with ordinary Pods")
 @click.option("--allow-version-mismatch", is_flag=True, help="allow a downgrade, or another version's image")
+@click.option(
+    "--restart-unprotected-pods",
+    is_flag=True,
+    help="with CNI chaining, evict the running Pods that agents cannot attach, one at a time",
+)
 @click.option("--take-ownership", is_flag=True, help="upgrade an installation that kustomize made")
 @click.option(
     "--no-wait",

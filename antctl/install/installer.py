@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from antctl.api.session import Session
@@ -19,6 +20,7 @@ from antctl.install import (
     plan,
     platforms,
     preflight,
+    unprotected,
     versions,
 )
 from antctl.install.hosts import Hosts
@@ -51,6 +53,7 @@ class Options:
     skip_connectivity_check: bool = False
     previous_plugin: str = ""  # in a migration, the plugin whose devices may have Pod addresses
     previous_devices: Sequence[str] = ()  # further devices of that plugin
+    restart_unprotected_pods: bool = False
 
 
 class Prepared(NamedTuple):
@@ -62,6 +65,8 @@ class Prepared(NamedTuple):
 
 def install(session: Session, options: Options, progress: Progress) -> str:
     """Install or upgrade. Return the health report, or the manifest of a dry run. Raises CommandError."""
+    if options.restart_unprotected_pods and (options.dry_run or options.no_wait):
+        raise CommandError("--restart-unprotected-pods needs the health check: omit --dry-run and --no-wait")
     if options.dry_run and not has_cluster(session):
         image, hosts = _image(options, {}), _hosts(options, {})
         settings = _settings(options, {}, progress, hosts.platform)
@@ -86,6 +91,12 @@ def install(session: Session, options: Options, progress: Progress) -> str:
         return manifests.to_yaml(objects.values())
 
     older_pods = [] if AGENT in current else preflight.running_pods(kube)
+    if older_pods and settings.chained:
+        progress(
+            f"Agents will attach the running Pods without a restart: {abbreviate(older_pods)}. "
+            "Network policies then apply to them, and their open connections can be reset. "
+            "antctl status names any that stay unprotected."
+        )
     progress(
         f"{'Upgrading to' if AGENT in current else 'Installing'} {image}: applying {len(objects)} objects"
     )
@@ -97,7 +108,7 @@ def install(session: Session, options: Options, progress: Progress) -> str:
             handover.finish(kube, options.wait, progress)
         return _verify(kube, image, settings, options, progress)
     finally:  # also after a failure, because the next run is an upgrade
-        if older_pods:
+        if older_pods and not settings.chained:
             progress(
                 "Warning: Pods that started before the installation have no network, or bypass policies. "
                 f"Recreate {abbreviate(older_pods)}."
@@ -145,10 +156,10 @@ def settings_for(options: Options, current: existing.Existing) -> Settings:
 
 
 def _verify(kube: Kube, image: str, settings: Settings, options: Options, progress: Progress) -> str:
-    report = reporting.wait(kube, options.wait, progress, policies=False)
-    if not reporting.is_healthy(report):
-        message = f"antrea-py is installed, but not healthy after {options.wait:g} s"
-        raise CommandError(message, reporting.to_text(report))
+    is_done = partial(unprotected.is_otherwise_healthy, kube) if settings.chained else reporting.is_healthy
+    report = reporting.wait(kube, options.wait, progress, policies=False, is_done=is_done)
+    if not is_done(report):
+        raise _not_healthy(report, options.wait)
     checked = ["Not checked: whether Pods start and can connect."]
     if not options.skip_connectivity_check:
         try:
@@ -158,10 +169,20 @@ def _verify(kube: Kube, image: str, settings: Settings, options: Options, progre
                 f"antrea-py is installed, but the test of the Pod network failed: {error}. "
                 "Run antctl install again to repeat the test; --skip-connectivity-check omits it."
             ) from error
+    if not reporting.is_healthy(report):  # after the test, which shows that replacements can start
+        unprotected.resolve(kube, options.restart_unprotected_pods, options.wait, progress)
+        report = reporting.wait(kube, options.wait, progress, policies=False)
+        if not reporting.is_healthy(report):
+            raise _not_healthy(report, options.wait)
     # A team's faulty policy is reported, but does not fail the installation.
     report = reporting.wait(kube, POLICY_TIMEOUT, progress)
     done = "Installed. To test Services, DNS and policies, run: antctl check installation"
     return "\n".join(["", reporting.to_text(report), *checked, done, ""])
+
+
+def _not_healthy(report: reporting.Report, timeout: float) -> CommandError:
+    message = f"antrea-py is installed, but not healthy after {timeout:g} s"
+    return CommandError(message, reporting.to_text(report))
 
 
 def has_cluster(session: Session) -> bool:

@@ -62,6 +62,10 @@ def _last_error(container: Object) -> str:
     return " ".join((found[1] if found else text.rpartition("\n")[2]).split())
 
 
+def is_ready(pod: Object) -> bool:
+    return condition(pod, "Ready").get("status") == "True" and "deletionTimestamp" not in pod["metadata"]
+
+
 def is_unreachable(node: Object) -> bool:
     """Whether kubelet has stopped reporting. A Node without a CNI plugin is not ready, but reachable."""
     return condition(node, "Ready").get("status") == "Unknown"

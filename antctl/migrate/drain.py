@@ -13,7 +13,8 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.kube.client import Kube, Object, Progress, abbreviate, condition, poll
+from antctl.kube.client import Kube, Object, Progress, abbreviate, poll
+from antctl.kube.pods import is_ready
 from antctl.migrate.objects import qualified
 from apis.labels import LabelSelector, literal_selector
 
@@ -32,10 +33,6 @@ def pod_network_pods(kube: Kube, node: str = "") -> list[Object]:
 def is_evicted(pod: Object) -> bool:
     owners = pod["metadata"].get("ownerReferences", ())
     return any(each.get("controller") and each["kind"] not in ("DaemonSet", "Node") for each in owners)
-
-
-def is_ready(pod: Object) -> bool:
-    return condition(pod, "Ready").get("status") == "True" and "deletionTimestamp" not in pod["metadata"]
 
 
 def exceeded_budgets(budgets: Iterable[Object], pods: Iterable[Object]) -> list[str]:

@@ -120,8 +120,14 @@ def is_healthy(report: Report) -> bool:
     return not any(component.problems for component in report.values())
 
 
-def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) -> Report:
-    """Return the first healthy report, or the last one after ``timeout`` seconds. Raises CommandError."""
+def wait(
+    kube: Kube,
+    timeout: float,
+    progress: Progress,
+    policies: bool = True,
+    is_done: Callable[[Report], bool] = is_healthy,
+) -> Report:
+    """Return the first report that ``is_done``, or the last one at the ``timeout``. Raises CommandError."""
     report: Report = {}
     last_line, explain_at = "", math.inf
 
@@ -139,7 +145,7 @@ def wait(kube: Kube, timeout: float, progress: Progress, policies: bool = True) 
             progress(_describe(next(each.problems[0] for each in report.values() if each.problems)))
             explain_at = math.inf
         last_line = line
-        return is_healthy(report)
+        return is_done(report)
 
     return report if timeout > 0 and poll(check, timeout) else collect(kube, policies)
 
