@@ -21,6 +21,7 @@ from controller.features.nodeidentity.feature import NodeIdentity
 from controller.features.nodeipam.feature import NodeIPAM
 from controller.features.packetcapture.feature import PacketCapture
 from controller.features.reachability.feature import Reachability
+from controller.features.startuptaint.feature import StartupTaint
 from controller.features.statistics.feature import NetworkPolicyStats
 from controller.features.storedonly.feature import StoredOnly
 from controller.features.supportbundles.feature import SupportBundleCollection
@@ -34,6 +35,7 @@ FEATURES: Final[tuple[type[Feature], ...]] = (
     Infos,
     Installation,
     NodeIPAM,
+    StartupTaint,
     AntreaPolicy,
     Reachability,  # after AntreaPolicy, whose watch of Tiers it shares
     ClusterNetworkPolicy,

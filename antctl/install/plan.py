@@ -49,6 +49,7 @@ def build(
     enabled = {
         manifests.HIGH_AVAILABILITY: replicas.get(CONTROLLER, 1) > 1,
         manifests.EGRESS_AWS: bool(settings.get("egressAWS.enable", "controller")),
+        manifests.STARTUP_TAINT: bool(settings.get("removeStartupTaint", "controller")),
         manifests.NODE_IPAM: settings.allocates_pod_cidrs,
         manifests.SECONDARY_NETWORK: settings.alpha_gate("SecondaryNetwork"),
         manifests.POD_RANGES: settings.encryption != "none",

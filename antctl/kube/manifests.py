@@ -22,6 +22,7 @@ HIGH_AVAILABILITY = "components/high-availability"
 BGP_SPEAKER = "components/bgp-speaker"
 EGRESS_AWS = "components/egress-aws"
 NFT_OWNER = "components/nftables-owner"
+STARTUP_TAINT = "components/startup-taint"
 SURICATA = "components/suricata"
 POD_RANGES = "components/pod-ranges"
 NODE_IPAM, SECONDARY_NETWORK = "components/node-ipam", "components/secondary-network"
@@ -33,6 +34,7 @@ OPTIONAL = (
     POD_RANGES,
     NODE_IPAM,
     EGRESS_AWS,
+    STARTUP_TAINT,
     SECONDARY_NETWORK,
     NFT_OWNER,
     SURICATA,

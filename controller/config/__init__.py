@@ -94,6 +94,9 @@ class ControllerConfig(DaemonConfig):
     wait_for_other_nodes: bool = True
     """Whether a [new Pod waits, or is held,](docs/operations/new-pods.md) until other Nodes know its address.
     If false, it can pass the rules that deny it as a peer until then."""
+    remove_startup_taint: bool = False
+    """Remove the [startup taint](docs/concepts/traffic-modes.md#keep-pods-off-a-new-node)
+    `node.antrea.io/agent-not-ready` from each Node whose agent is in the CNI chain."""
 
     @property
     def self_signed(self) -> bool:

@@ -22,6 +22,7 @@ spec:
         - {key: CriticalAddonsOnly, operator: Exists}
         - {key: node-role.kubernetes.io/master, effect: NoSchedule}
         - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
+        - {key: node.antrea.io/agent-not-ready, operator: Exists} # the controller removes this taint
         # Replace a controller on an unreachable node at once, rather than after five minutes.
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
       containers:

@@ -34,6 +34,7 @@ VARIANTS = {
     "components/high-availability": "controller.replicas=3",
     "components/egress-aws": "egressAWS.enable=true",
     "components/nftables-owner": "agent.extraConfig.protectNFTables=true",
+    "components/startup-taint": "controller.extraConfig.removeStartupTaint=true",
     "components/suricata": "featureGates.L7NetworkPolicy=true",
     "components/node-ipam": "nodeIPAM.enable=true,nodeIPAM.clusterCIDRs={10.10.0.0/16}",
     "components/secondary-network": "featureGates.SecondaryNetwork=true,featureGates.AntreaIPAM=true",
@@ -100,7 +101,15 @@ def test_helm_and_kustomize_render_the_same(variant: str, tmp_path: Path) -> Non
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(parts))
     found, expected = rendered(VARIANTS[variant]), kustomized(tmp_path, crds=variant == "base")
     # Users write the settings of these components.
-    if Path(variant).name in ("egress-aws", "nftables-owner", "node-ipam", "secondary-network", "suricata"):
+    configured = (
+        "egress-aws",
+        "nftables-owner",
+        "node-ipam",
+        "secondary-network",
+        "startup-taint",
+        "suricata",
+    )
+    if Path(variant).name in configured:
         del found["ConfigMap/antrea-config"], expected["ConfigMap/antrea-config"]
     assert essence(found) == essence(expected)
 

@@ -51,7 +51,7 @@ OTHER_KEYS = {
     """,
     CONTROLLER: """
         apiAddress egressAWS leaderElection maxConnections maxConnectionsPerAddress namespaceLimits runDir
-        waitForOtherNodes legacyCRDMirroring featureGates
+        waitForOtherNodes removeStartupTaint legacyCRDMirroring featureGates
     """,
     AGGREGATOR: """
         certificateDir clientConnection correlationTimeout flowStore flowStreamService.requireAuthentication

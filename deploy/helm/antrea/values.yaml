@@ -203,6 +203,7 @@ controller:
     {key: CriticalAddonsOnly, operator: Exists},
     {key: node-role.kubernetes.io/master, effect: NoSchedule},
     {key: node-role.kubernetes.io/control-plane, effect: NoSchedule},
+    {key: node.antrea.io/agent-not-ready, operator: Exists},
     {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}]
   affinity: {}
   priorityClassName: system-cluster-critical

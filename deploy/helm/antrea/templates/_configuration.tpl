@@ -44,6 +44,7 @@
     "node-ipam" $nodeIPAM.enableNodeIPAM
     "pod-ranges" (ne $encryption "none")
     "secondary-network" (dig "SecondaryNetwork" $agentGates.AllAlpha $agentGates)
+    "startup-taint" $controller.removeStartupTaint
     "suricata" (dig "L7NetworkPolicy" $agentGates.AllAlpha $agentGates)
     "userspace-datapath" $userspace
     "wireguard" (eq $encryption "wireguard")

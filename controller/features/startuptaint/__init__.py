@@ -1,0 +1,1 @@
+"""Remove the startup taint from Nodes whose new Pods get their policies."""
