@@ -16,7 +16,8 @@ from agent.features.earlypods.report import GRACE, Obstacle, Report, not_attacha
 from agent.net.model import PodInterface
 from apis.antrea.agentinfos import unprotected_pods
 
-RUNNING, ENDED = [{"state": {"running": {}}}], [{"state": {"terminated": {}}}]
+RUNNING = [{"state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}}]
+ENDED = [{"state": {"terminated": {"exitCode": 0}}}]
 POD = NetworkedPod("team", "db.0", "uid", "uid", (ip_address("10.0.0.2"),), is_running=True)
 NO_VETH = not_attachable("It has no veth")
 

@@ -48,7 +48,7 @@ def _if_tainted(raw: bytes | msgspec.Raw) -> _Node | None:
 
 def _is_in_chain(info: dict[str, Any], created: str) -> bool:
     """A report from before ``created`` is about an earlier Node of the same name."""
-    states = {
+    states: dict[str, str] = {
         each["type"]: each["status"]
         for each in info.get("agentConditions") or ()
         if (each.get("lastHeartbeatTime") or "") >= created
