@@ -76,7 +76,7 @@ class Churn:
     async def prepare(self):
         applier = Applier(self._client)
         for manifest in policies.MANIFESTS:
-            await applier.apply(manifest)
+            await self._until(partial(applier.apply, manifest), "the webhook answers", ignoring=ApiError)
         for node in self._lab.directory.nodes():
             for role in (SERVER, SERVER, CLIENT, JOB):
                 await self._create(node, role)

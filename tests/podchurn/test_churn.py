@@ -48,4 +48,6 @@ async def test_the_guarantee_holds_in_other_traffic_modes(mode, family):
 async def test_the_check_fails_without_a_step_of_the_design(tmp_path, step):
     with lab_with_few_addresses(tmp_path) as lab:
         await asyncio.to_thread(removed.remove, lab, step, tmp_path)
-        assert await churn.violations(lab, SEED, [removed.STEPS[step].outage])
+        found = await churn.violations(lab, SEED, [removed.STEPS[step].outage])
+    symptom = "the first connection was lost" if step == "waiting" else "denied datagrams passed"
+    assert any(symptom in each for each in found), found
