@@ -82,9 +82,9 @@ class ControllerConfig(DaemonConfig):
     """How much one Namespace may create. Each value is at least 1.
     [Limits](docs/reference/limits.md#limits-in-the-controller) describes how entries are counted, and what
     happens past each limit."""
-    max_connections: int = 20_000
+    max_connections: int = 30_000
     """The maximum number of connections to one replica's API. Each agent opens up to three."""
-    max_connections_per_address: int = 5_000
+    max_connections_per_address: int = 7_500
     """The maximum number of connections from one IPv4 address or IPv6 /64. All requests through
     kube-apiserver share its address."""
     egress_aws: EgressAWS = msgspec.field(name="egressAWS", default_factory=EgressAWS)
