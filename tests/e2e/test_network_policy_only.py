@@ -19,6 +19,12 @@ from unittest.mock import patch
 
 import pytest
 
+from antctl.api.mode import current
+from antctl.api.session import Session
+from antctl.errors import CommandError
+from antctl.install import unprotected
+from antctl.kube.client import Kube
+from antctl.status import reporting
 from apis.antrea.agentinfos import unprotected_pods
 from client.resources import GROUP_EVENTS
 from lab.addressing import routers
@@ -308,7 +314,12 @@ def test_an_address_that_the_first_plugin_gives_out_again_has_one_owner(lab: Lab
 
 async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena: Arena) -> None:
     """Among them are Pods without a controller, static Pods, and one whose interface has another name."""
-    lab, node = arena.lab, earlypods.NODE
+    lab, node, vsctl = arena.lab, earlypods.NODE, "ovs-vsctl --no-wait"
+
+    def run(line: str) -> str:
+        done = lab.run_on_node(node, line.split())
+        done.check_returncode()
+        return done.stdout
 
     async def reported() -> tuple[str, list[str]]:
         condition = await earlypods.protection(arena)
@@ -329,8 +340,8 @@ async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena
         async with earlypods.before_the_agent(arena) as early:
             await arena.operate(policy("x", "closed", podSelector={}, policyTypes=["Ingress"]))
             *ordinary, odd = early
-            rename = "ip link set eth0 down && ip link set eth0 name other"
-            lab.run_on_node(node, ["nsenter", f"--net={odd.netns}", "sh", "-c", rename]).check_returncode()
+            for change in ("down", "name other"):
+                run(f"nsenter --net={odd.netns} ip link set eth0 {change}")
             source, destination = pod_on(arena, node, "y"), pod_on(arena, "node-2", "y")
             kept = [stack.enter_context(earlypods.connection(source, destination, v)) for v in FAMILIES]
             await asyncio.to_thread(lab.stop_process, "antrea-controller")
@@ -338,8 +349,17 @@ async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena
             await eventually(reported, equals=("PoliciesNotReceived", [pod.key for pod in early]), timeout=90)
             assert earlypods.ports(arena) == set()
             earlypods.exchange(kept[0])
+            (route,) = json.loads(run(f"ip -j route get {early[0].ip(4)}"))
+            run(f"{vsctl} add-br other -- set bridge other datapath_type=none")
+            run(f"{vsctl} add-port other {route['dev']}")
         finally:
             await asyncio.to_thread(lab.start_process, "antrea-controller")
+        try:  # the first Pod's port cannot be added, so the agent disconnects no other Pod
+            await eventually(reported, equals=("AttachFailed", [pod.key for pod in early]), timeout=90)
+            assert earlypods.ports(arena) == set()
+            earlypods.exchange(kept[0])
+        finally:
+            run(f"{vsctl} del-br other")
         await eventually(reported, equals=("NotAttachable", [odd.key]), timeout=90)
         for ends in kept:
             earlypods.exchange(ends)
@@ -350,6 +370,11 @@ async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena
     assert odd.key in await events("PodNotProtected")
     done = await asyncio.to_thread(status)
     assert (done.returncode, odd.key in done.stdout) == (1, True)
+    kube = Kube(Session(current(), str(lab.kubeconfig)))
+    report = await asyncio.to_thread(reporting.collect, kube, policies=False)
+    assert unprotected.is_otherwise_healthy(kube, report)
+    with pytest.raises(CommandError, match=f"Recreate {odd.key} yourself"):
+        unprotected.resolve(kube, True, 1, print)
     await earlypods.delete(arena, [odd])
     await eventually(reported, equals=("True", []), timeout=30)
 

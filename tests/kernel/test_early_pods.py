@@ -14,7 +14,7 @@ from tests.kernel.conftest import PATIENCE
 from tests.support.lab import running_lab
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.kernel, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(600)]
 
 
 async def test_pods_that_started_before_the_agent_get_policies_and_keep_their_connections() -> None:
