@@ -23,6 +23,8 @@ from runtime.workqueue import WorkQueue
 # Seconds until a Pod without a sandbox loses its addresses. Most have ended by then, which saves the write.
 WITHDRAW_AFTER = 5.0
 
+NO_POD = "the Pod does not exist"  # an error of a Sandbox
+
 Key = tuple[str, str]
 
 
@@ -146,7 +148,7 @@ class Announcer:
             await self._write(key, pod, is_reported=True)
         sandbox.is_new = False
         if pod is None:
-            sandbox.error = "the Pod was deleted"
+            sandbox.error = NO_POD
         elif not sandbox.version and pod.has(sandbox.ips):
             sandbox.version = pod.version
 

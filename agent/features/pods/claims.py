@@ -18,7 +18,7 @@ from agent.core.context import Agent
 from agent.core.interfaces import InterfaceChange
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
-from agent.features.pods.announcer import Announcer, Sandbox, announced_addresses
+from agent.features.pods.announcer import NO_POD, Announcer, Sandbox, announced_addresses
 from agent.features.pods.fresh import FreshList
 from agent.features.pods.hold_flows import hold_flows
 from agent.features.pods.statefile import StateFile
@@ -154,6 +154,8 @@ class PodClaims:
         timeout = self._agent.settings.config.policy_wait_timeout
         with suppress(TimeoutError):  # without a version, the Pod is held until kubelet has reported it
             await wait_for(self._until(lambda: bool(sandbox.version or sandbox.error)), timeout)
+        if sandbox.error == NO_POD and not interface.pod_uid:
+            return  # kubelet did not create this container, so no rule selects it
         claim = _claim(interface, version=sandbox.version, fresh=self.is_fresh(interface))
         entry = self._open.setdefault(claim.container, HeldPod(interface.name, claim))
         self._send()
