@@ -104,6 +104,7 @@ class PodWorker:
             return await self._end(pod)
         if pod_facts.terminal(pod) or self._ended_as:
             # The Pod exited or was marked terminal. Stop it and release its IP.
+            self._ended_as = self._ended_as or pod["status"]["phase"]  # a late report must not revive it
             self._ended = self._ended or self.sandbox
             await self._take_down()
             if not pod_facts.terminal(pod):
