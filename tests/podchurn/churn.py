@@ -12,7 +12,7 @@ import json
 import random
 import time
 from collections import Counter
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -106,9 +106,11 @@ class Churn:
             await self._relabel()
             await self._restart(outage.restarted)
             await self._observe(25)
+            async with self._reconnecting(outage.stopped if HOME in outage.stopped else ()):
+                await self._each(self._lab.start_process, outage.stopped)
+            await self._stop_containers(set(self._mesh.sandboxes) - set(self._live))
         finally:
             await self._signal("SIGCONT", outage.paused)
-            await self._each(self._lab.start_process, outage.stopped)
         self._outage = Outage()
         await self._recover()
         for each in strangers:
@@ -160,7 +162,11 @@ class Churn:
         await self._observe(3)
         # An agent that a busy machine delays for longer than the wait is not healthy.
         if outage.is_healthy and self._mesh.sandboxes[pod].since - began < longest_wait(0):
-            self._first_connections += [each for each in self._mesh.paths() if pod in each and each.allowed]
+            # Its Node's other Pods may still have the MAC address of the address's last owner.
+            paths = (
+                each for each in self._mesh.paths() if each.source == pod or each.source.node != pod.node
+            )
+            self._first_connections += [each for each in paths if pod in each and each.allowed]
         return pod
 
     async def _is_decided(self, pod):
@@ -177,6 +183,8 @@ class Churn:
         runs_on, path = KUBELET in self._outage.paused, PODS.path(pod.name, NAMESPACE)
         how = self._random.choice(["force", "fail", *([] if runs_on else ["delete"])])
         self._live.remove(pod)
+        if not runs_on:
+            await self._stop_containers({pod})
         if how == "fail":
             await self._client.patch(f"{path}/status", {"status": {"phase": "Failed"}}, MERGE_PATCH)
             self._to_delete.append(pod)
@@ -185,6 +193,11 @@ class Churn:
         if not runs_on:
             await self._until(lambda: pod not in self._mesh.sandboxes, f"{pod} ends")
         return pod.name if how == "force" and self._random.random() < 0.5 else None
+
+    async def _stop_containers(self, pods):
+        """Like a container runtime before CNI DEL."""
+        self._mesh.silent |= pods
+        await self._observe(2)
 
     async def _unplug(self, pod):
         await netns.batch(self._mesh.sandboxes[pod].netns, "link delete eth0")
@@ -223,14 +236,18 @@ class Churn:
         await self._each(lambda process: self._lab.kill(process, signal), names)
 
     async def _restart(self, names):
-        """Kill processes, and wait until the home Node's agent has the controller's state again."""
-        if not names:
-            return
+        async with self._reconnecting(names):
+            await self._signal("SIGKILL", names)
+
+    @asynccontextmanager
+    async def _reconnecting(self, names):
+        """After these processes have started, wait until the home agent has the controller's state again."""
         log = self._lab.directory.node(self._home).log / "antrea-agent.log"
         size = log.stat().st_size
-        await self._signal("SIGKILL", names)
-        signs = [b"Connected to the controller", *([b"is ready"] if HOME in names else [])]
-        await self._until(lambda: all(each in log.read_bytes()[size:] for each in signs))
+        yield
+        signs = [b"Connected to the controller", *([b"All features are synced"] if HOME in names else [])]
+        if names:
+            await self._until(lambda: all(each in log.read_bytes()[size:] for each in signs), "it reconnects")
 
     # --- waiting ---
 
