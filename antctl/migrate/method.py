@@ -27,7 +27,7 @@ from antctl.kube.client import (
     condition,
     poll,
 )
-from antctl.kube.pods import is_unreachable
+from antctl.kube.pods import is_ready, is_unreachable
 from antctl.migrate import daemonsets, drain, objects
 from antctl.migrate.dependencies import WebhookCheck
 from antctl.migrate.nodecommands import NodeCommands
@@ -291,7 +291,7 @@ class Method(ABC):
 
     def _ping_pods(self, node: str) -> None:
         def ready_pods() -> dict[str, str]:
-            pods = filter(drain.is_ready, drain.pod_network_pods(self.kube, node))
+            pods = filter(is_ready, drain.pod_network_pods(self.kube, node))
             return {
                 each["ip"]: objects.qualified(pod) for pod in pods for each in pod["status"].get("podIPs", ())
             }
