@@ -104,7 +104,6 @@ class PodWorker:
             return await self._end(pod)
         if pod_facts.terminal(pod) or self._ended_as:
             # The Pod exited or was marked terminal. Stop it and release its IP.
-            self._ended_as = self._ended_as or pod["status"]["phase"]  # a late report must not revive it
             self._ended = self._ended or self.sandbox
             await self._take_down()
             if not pod_facts.terminal(pod):
@@ -256,10 +255,10 @@ class PodWorker:
         runtime = self._kubelet.runtime
         await runtime.wait_connected()
         if sandbox and runtime.is_running(sandbox.container_id):
+            self._stop_probes()
+            await self._report(pod)
             if not self._stopping:
                 self._stopping = True
-                self._stop_probes()
-                await self._report(pod)
                 runtime.stop(sandbox.container_id, pod_facts.grace_seconds(pod))
             return False  # its exit wakes the task
         await self._take_down()
@@ -307,13 +306,15 @@ class PodWorker:
         if status == self._sent and pod_status.is_ready(current) == pod_status.is_ready(status):
             return  # remaining differences come from API normalization
         metadata = pod["metadata"]
+        # A status that was built from an outdated Pod would undo a later phase or transition time.
+        precondition = {"uid": self.uid, "resourceVersion": metadata["resourceVersion"]}
         try:
             await self._kubelet.client.patch(
                 PODS.path(metadata["name"], metadata["namespace"], "status"),
-                {"metadata": {"uid": self.uid}, "status": pod_status.as_patch(status)},
+                {"metadata": precondition, "status": pod_status.as_patch(status)},
                 STRATEGIC_MERGE_PATCH,
             )
             self._sent = status
         except ApiError as error:
-            if error.status not in (404, 409):  # deleted, or recreated with another UID
+            if error.status not in (404, 409):  # deleted or changed, so the watch wakes the task
                 raise
