@@ -99,7 +99,7 @@ class WorkQueue(Generic[Key]):
         self._discarded: set[Key] = set()  # busy keys that need no retry or resync
         self._failing: dict[Key, tuple[Backoff, str]] = {}  # with the last error that was logged here
         self._timers: dict[Key, asyncio.TimerHandle] = {}
-        self._wake = asyncio.Event()
+        self._idle: list[asyncio.Future[None]] = []  # one for each waiting worker
 
     def add(self, key: Key) -> None:
         """Queue the key now, even if it is waiting for a retry."""
@@ -108,7 +108,8 @@ class WorkQueue(Generic[Key]):
             self._again[key] = True
         else:
             self._due[key] = None
-            self._wake.set()
+            if self._idle and not (worker := self._idle.pop()).cancelled():
+                worker.set_result(None)
 
     def add_unless_waiting(self, key: Key) -> None:
         """Queue the key unless it is waiting for a retry, so that frequent changes do not bypass the
@@ -151,7 +152,7 @@ class WorkQueue(Generic[Key]):
         finally:
             QUEUE_LENGTH.labels(self._name).set_function(lambda: 0)  # a former leader has no backlog
             unfinished = [*self._busy, *self._timers]
-            for keys in (self._busy, self._again, self._discarded, self._failing):
+            for keys in (self._busy, self._again, self._discarded, self._failing, self._idle):
                 keys.clear()
             for key in unfinished:
                 self.add(key)
@@ -160,8 +161,8 @@ class WorkQueue(Generic[Key]):
         duration, errors = DURATION.labels(self._name), ERRORS.labels(self._name)
         while True:
             while not self._due:
-                self._wake.clear()
-                await self._wake.wait()
+                self._idle.append(asyncio.get_running_loop().create_future())
+                await self._idle[-1]
             if self.debounce:
                 await asyncio.sleep(self.debounce)
                 if not self._due:  # another worker took the key
