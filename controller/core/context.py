@@ -92,7 +92,7 @@ class Controller:
         )
         planner = HoldPlanner(self.graph, self.stores, self.checkpoints)
         self.published.append(planner.published)
-        self.claims = Claims(self.checkpoints, planner, self.pump.ask, value.wait_for_other_nodes)
+        self.claims = Claims(self.checkpoints, planner, self.pump.ask_together, value.wait_for_other_nodes)
 
         self.certificates = Certificates(
             self.kube, environment.namespace, value.run_dir, value.self_signed, settings.tls_key_type

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Protocol, TypeVar
@@ -102,6 +102,7 @@ class BatchProcessor:
         self._uncounted: defaultdict[str, int] = defaultdict(int)  # published changes, by resource
         self._pace = Pace()  # shared by all phases of a batch
         self._whole = asyncio.Lock()  # held during a batch or a query
+        self._questions = deque[tuple[Generator[None, None, Any], asyncio.Future[Any]]]()
         self.synced = asyncio.Event()  # set once the initial state is published
 
     async def run(self) -> None:
@@ -109,6 +110,7 @@ class BatchProcessor:
         with garbage.loading():
             await self._load()
         while True:
+            await self._answer()
             await self._queue.wake.wait()
             self._queue.wake.clear()
             if self._queue.operations:
@@ -127,6 +129,33 @@ class BatchProcessor:
         """
         async with self._whole:
             return await in_slices(question)
+
+    async def ask_together(self, question: Generator[None, None, T]) -> T:
+        """Like `ask`, for short and frequent queries.
+
+        All that are waiting run after the same batch. With `ask`, each takes an iteration of the event loop,
+        so a busy controller would answer only a few dozen a second.
+        """
+        answer: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        self._questions.append((question, answer))
+        self._queue.wake.set()
+        return await answer
+
+    async def _answer(self) -> None:
+        pace = UrgentPace()
+        for _ in range(len(self._questions)):
+            question, answer = self._questions.popleft()
+            try:
+                while not answer.cancelled():
+                    next(question)
+                    if pace.due():
+                        await pace.yield_to_loop()
+            except StopIteration as end:
+                answer.set_result(end.value)
+            except Exception as error:
+                answer.set_exception(error)
+            if pace.due():
+                await pace.yield_to_loop()
 
     async def _load(self) -> None:
         """Consume inputs until all initial lists are complete, then compute once rather than per page."""

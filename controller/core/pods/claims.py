@@ -44,7 +44,7 @@ class Claims:
         self._watchers = defaultdict[str, set[OpenClaim]](set)
         self._missed: dict[str, int] = {}  # by Node: the last version that it did not acknowledge in time
         # Starting Pods have their own queue, so that the holds of a long outage do not delay them.
-        self.starting = WorkQueue(self._reconcile, name="pod-claims", workers=32)
+        self.starting = WorkQueue(self._reconcile, name="pod-claims", workers=256)
         self.held = WorkQueue(self._reconcile, name="pod-holds", workers=8)
         checkpoints.listeners.append(self._batch_published)
         self._progress.acknowledged.listeners.append(self._acknowledged)

@@ -57,7 +57,7 @@ class Replica:
             self.stores.batch,
             self.checkpoints.finish,
         )
-        self.claims = Claims(self.checkpoints, self.planner, self.pump.ask, enabled)
+        self.claims = Claims(self.checkpoints, self.planner, self.pump.ask_together, enabled)
         self._advance = self.watches.reflectors(RestClient(Endpoint("http://unused")))["pods"].on_advance
         self.version = 100
         self.settles = True  # whether each event gets its own batch

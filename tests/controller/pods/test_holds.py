@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 
 from apis.controlplane.holds import AddressQuery, Hold, Ports
 from controller.core.pods import checkpoints, claims, holds, stale
+from runtime.pace import Pace
 from tests.controller.pods.replica import running
 from tests.support.waiting import eventually
 
@@ -172,3 +175,15 @@ async def test_a_checkpoint_is_urgent_only_where_a_new_pod_waits_for_it(replica,
     assert last.keys() == {"n1", "n2"}
     assert all(b'"urgent"' in each and b'{"version":%d' % claim.version in each for each in last.values())
     assert b'"urgent"' not in replica.checkpoints.of("n2")
+
+
+async def test_a_burst_of_claims_is_decided_in_a_few_iterations_of_the_event_loop(replica, monkeypatch):
+    """On a busy controller, each iteration takes tens of milliseconds."""
+    monkeypatch.setattr(Pace, "due", lambda _: False)
+    pods = [await replica.put(f"pod-{number}", "n1", f"10.0.1.{number}") for number in range(10, 110)]
+    decisions = []
+    for claim in pods:
+        replica.claims.open("n1", claim, decisions.append)
+    for _ in range(10):
+        await asyncio.sleep(0)
+    assert len(decisions) == len(pods)
