@@ -51,6 +51,7 @@ WITHOUT_SWITCH = {
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",
+    "EarlyPods": "runs only with networkPolicyOnly, which needs another CNI plugin",
 }
 
 
