@@ -23,7 +23,7 @@ class Cause(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
-    agent_version: str  # after a rollback, the annotation stays but is no longer updated
+    agent_version: str  # a report of another version is outdated, as after a rollback
     count: int = 0  # of held Pods
     causes: tuple[Cause, ...] = ()
     omitted_nodes: int = 0  # late Nodes beyond MAX_NODES

@@ -87,7 +87,7 @@ class ChainedAttacher(PodAttacher):
     async def adopt(
         self, namespace: str, pod: str, uid: str, ips: tuple[IPAddress, ...], sandbox: RunningSandbox
     ) -> bool:
-        """Attach a running Pod. Return False, with nothing changed, if the sandbox is no longer that Pod's.
+        """Attach a running Pod. Return False, with nothing changed, if the sandbox is not that Pod's.
 
         On CNIError, the Pod may have no network until a later call succeeds.
         """
