@@ -13,7 +13,7 @@ import socket
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
@@ -85,8 +85,17 @@ def keep_kernel_out(host_name: str) -> None:
 
 def delete(ipr: IPRoute, host_name: str) -> bool:
     """Delete the veth pair and return whether it existed."""
+    return _change(ipr, "del", host_name)
+
+
+def set_state(ipr: IPRoute, host_name: str, state: Literal["up", "down"]) -> None:
+    """Set the host end up or down, unless the runtime has deleted the sandbox."""
+    _change(ipr, "set", host_name, state=state)
+
+
+def _change(ipr: IPRoute, command: str, host_name: str, **attributes: str) -> bool:
     try:
-        ipr.link("del", index=link_index(ipr, host_name))
+        ipr.link(command, index=link_index(ipr, host_name), **attributes)
     except LinkNotFound:
         return False
     except NetlinkError as error:

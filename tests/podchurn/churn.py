@@ -108,7 +108,6 @@ class Churn:
             await self._observe(25)
             async with self._reconnecting(outage.stopped if HOME in outage.stopped else ()):
                 await self._each(self._lab.start_process, outage.stopped)
-            await self._stop_containers(set(self._mesh.sandboxes) - set(self._live))
         finally:
             await self._signal("SIGCONT", outage.paused)
         self._outage = Outage()
@@ -162,11 +161,7 @@ class Churn:
         await self._observe(3)
         # An agent that a busy machine delays for longer than the wait is not healthy.
         if outage.is_healthy and self._mesh.sandboxes[pod].since - began < longest_wait(0):
-            # Its Node's other Pods may still have the MAC address of the address's last owner.
-            paths = (
-                each for each in self._mesh.paths() if each.source == pod or each.source.node != pod.node
-            )
-            self._first_connections += [each for each in paths if pod in each and each.allowed]
+            self._first_connections += [each for each in self._mesh.paths() if pod in each and each.allowed]
         return pod
 
     async def _is_decided(self, pod):
@@ -183,8 +178,6 @@ class Churn:
         runs_on, path = KUBELET in self._outage.paused, PODS.path(pod.name, NAMESPACE)
         how = self._random.choice(["force", "fail", *([] if runs_on else ["delete"])])
         self._live.remove(pod)
-        if not runs_on:
-            await self._stop_containers({pod})
         if how == "fail":
             await self._client.patch(f"{path}/status", {"status": {"phase": "Failed"}}, MERGE_PATCH)
             self._to_delete.append(pod)
@@ -193,11 +186,6 @@ class Churn:
         if not runs_on:
             await self._until(lambda: pod not in self._mesh.sandboxes, f"{pod} ends")
         return pod.name if how == "force" and self._random.random() < 0.5 else None
-
-    async def _stop_containers(self, pods):
-        """Like a container runtime before CNI DEL."""
-        self._mesh.silent |= pods
-        await self._observe(2)
 
     async def _unplug(self, pod):
         await netns.batch(self._mesh.sandboxes[pod].netns, "link delete eth0")

@@ -1,4 +1,4 @@
-"""Send datagrams between all sandboxes, from the end of CNI ADD until their containers stop.
+"""Send datagrams between all sandboxes, from the end of CNI ADD until CNI DEL removes them.
 
 Sandboxes come from the kubelets' records, because a Pod has a network before and after the API says so.
 Each round has a new source port, so that every datagram opens a connection. A datagram names its sender, so
@@ -77,7 +77,6 @@ class Mesh:
         self.leaks: list[Path] = []
         self.first_lost: set[Path] = set()  # allowed paths whose first datagram has not arrived
         self.awaited: set[Path] = set()  # a path leaves it when a datagram arrives
-        self.silent: set[Pod] = set()  # their containers have stopped
         self._known: set[Path] = set()
         self._stopped = threading.Event()
 
@@ -138,7 +137,7 @@ class Mesh:
         due = {}
         for path in self.paths():
             is_first = path not in self._known
-            if path.source not in self.silent and (is_first or not path.allowed or path in self.awaited):
+            if is_first or not path.allowed or path in self.awaited:
                 due.setdefault((path.source, path.family), []).append((path, is_first))
             if is_first and path.allowed:
                 self.first_lost.add(path)

@@ -6,7 +6,7 @@ They are sent three times, 50 ms apart, from the Pod's interface and addresses, 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from agent.host.netlink import Netlink
@@ -19,11 +19,17 @@ _PAUSE = 0.05
 
 
 async def announce(
-    netlink: Netlink, netns: str, ifname: str, mac: str, addresses: Sequence[IPInterface]
+    netlink: Netlink,
+    netns: str,
+    ifname: str,
+    mac: str,
+    addresses: Sequence[IPInterface],
+    on_sent: Callable[[], None] = lambda: None,
 ) -> None:
     """Send gratuitous ARP or neighbor advertisements for a Pod's addresses, which takes 100 ms.
 
-    Raises if the Pod's network namespace is gone. Send errors are ignored.
+    ``on_sent`` is called after each turn. Raises if the Pod's network namespace is gone.
+    Send errors are ignored.
     """
     source = bytes.fromhex(mac.replace(":", ""))
     frames = [announcement(source, address.ip.packed) for address in addresses]
@@ -34,3 +40,4 @@ async def announce(
             for frame in frames:
                 with suppress(OSError):
                     sock.send(frame)
+            on_sent()

@@ -1,7 +1,7 @@
 """Attach Pods to br-int and detach them: the steps of CNI ADD, DEL and CHECK.
 
     ADD:  address → veth → OVS port → interface store → policies realized → addresses claimed → own flows
-    DEL:  interface store → the Pod's own flows → OVS port → veth → address
+    DEL:  link down → interface store → the Pod's own flows → OVS port → veth → address
 
 A Pod has no connectivity without its own flows (Classifier, SpoofGuard, L2Forwarding), so policies apply from
 its first packet. An ofport or address is released only when no flow refers to it.
@@ -177,7 +177,7 @@ class PodAttacher:
         if limit := self._parts.node.egress_mtu:
             await self._parts.netlink.run(lambda ipr: set_route_mtu(interface, limit, ipr), request.netns)
         await self._plug(request, interface)
-        self._announce(request, mac, addresses)
+        await self._announce(request, mac, addresses)
         return Attachment(name, host_mac, mac, addresses, gateways)
 
     async def _detach_previous_owner(self, ips: tuple[IPAddress, ...]) -> None:
@@ -254,14 +254,19 @@ class PodAttacher:
         except Exception as error:
             logger.warning("Undoing a failed ADD of %s/%s: %s", request.namespace, request.pod, error)
 
-    def _announce(self, request: Request, mac: str, addresses: tuple[IPInterface, ...]) -> None:
+    async def _announce(self, request: Request, mac: str, addresses: tuple[IPInterface, ...]) -> None:
+        """Update neighbors that have the MAC of the addresses' last owner. Only the first turn delays ADD."""
+        sent = asyncio.Event()
+
         async def quietly() -> None:
             with suppress(OSError, NetworkNamespaceGone, TimeoutError):
-                await announce(self._parts.netlink, request.netns, request.ifname, mac, addresses)
+                await announce(self._parts.netlink, request.netns, request.ifname, mac, addresses, sent.set)
 
         task = asyncio.create_task(quietly(), name=f"announce {request.namespace}/{request.pod}")
         self._announcements.add(task)
         task.add_done_callback(self._announcements.discard)
+        task.add_done_callback(lambda _: sent.set())
+        await sent.wait()
 
     # The other commands are implemented in their own modules.
 

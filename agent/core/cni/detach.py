@@ -1,6 +1,9 @@
 """CNI DEL. The order ensures that no flow refers to a port or address that has been released:
 
-    interface store → the Pod's own flows → OVS port → veth → address
+    link down → interface store → the Pod's own flows → OVS port → veth → address
+
+The link goes down first, because the datapath's cache outlives the flows: a cached flow could admit the Pod's
+packet to tables that no longer have its rules.
 
 Most of the time is the kernel's grace period for deleting a veth pair. In chained mode, the primary plugin
 deletes the pair.
@@ -9,6 +12,7 @@ deletes the pair.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 from agent.core.cni.dependencies import CNIDependencies
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, CNIError
@@ -32,10 +36,11 @@ class Detacher:
         await self.release(request.container_id, request.ifname)
 
     async def remove(self, container_id: str, names: list[str]) -> None:
-        for name in names:
-            self._parts.interfaces.remove(name)
-            self._parts.connectivity.uninstall_pod(name)
         try:
+            for name in names:
+                await self._parts.netlink.run(partial(veth.set_state, host_name=name, state="down"))
+                self._parts.interfaces.remove(name)
+                self._parts.connectivity.uninstall_pod(name)
             # Commit even if there are no names: an earlier attempt may have stopped here.
             await self._parts.programmer.commit()
             for name in names:

@@ -10,14 +10,15 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 from functools import partial
+from typing import Literal
 
 from agent.core.cni.dependencies import CNIDependencies, listed
 from agent.core.cni.detach import Detacher
 from agent.core.cni.mirrorpods import is_static
 from agent.core.cni.pods import LocalPod
-from agent.host.gateway import LinkNotFound, link_index
+from agent.host.gateway import LinkNotFound
 from agent.host.hostrules import HOST_ENDS
-from agent.host.veth import reserve_for_ovs
+from agent.host.veth import reserve_for_ovs, set_state
 from agent.net.model import PodInterface
 from runtime import log
 
@@ -91,11 +92,8 @@ class InterfaceRecovery:
             return False
         return not all(any(ip in cidr for cidr in cidrs) for ip in interface.ips)
 
-    async def _set_link(self, name: str, state: str) -> None:
-        with suppress(LinkNotFound, OSError):  # the runtime can delete the sandbox at any time
-            await self._parts.netlink.run(
-                lambda ipr: ipr.link("set", index=link_index(ipr, name), state=state)
-            )
+    async def _set_link(self, name: str, state: Literal["up", "down"]) -> None:
+        await self._parts.netlink.run(lambda ipr: set_state(ipr, name, state))
 
     async def discard(self, interface: PodInterface) -> None:
         """Detach an interface if it is still stale. Raises CNIError."""

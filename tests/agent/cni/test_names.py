@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import select
+import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
@@ -47,6 +49,7 @@ class Node:
     def __init__(self, ovs: OpenVSwitch, bridge: OVSBridge, netlink: Netlink, stack: ExitStack) -> None:
         self.ovs, self.bridge, self._netlink, self._stack = ovs, bridge, netlink, stack
         self.ipam = HostLocalIPAM(ovs.run_dir / "addresses", NODE1.pod_cidrs)
+        self.attachers: list[PodAttacher] = []
 
     async def agent(self, mode: TrafficMode = TrafficMode.ENCAP) -> PodAttacher:
         config, directory = replace(NODE1, traffic_mode=mode), self.ovs.run_dir
@@ -62,7 +65,7 @@ class Node:
             programmer=programmer,
             readiness=NoPolicies(),
         )
-        attacher._announce = lambda *_: None  # type: ignore[method-assign]
+        self.attachers.append(attacher)
         await attacher.restore(None)
         return attacher
 
@@ -100,7 +103,10 @@ async def node(ovs: OpenVSwitch) -> AsyncIterator[Node]:
     bridge = OVSBridge(database, datapath_type="netdev")
     await bridge.ensure(timeout=60)
     with ExitStack() as stack:
-        yield Node(ovs, bridge, netlink, stack)
+        node = Node(ovs, bridge, netlink, stack)
+        yield node
+        for attacher in node.attachers:
+            await attacher.close()
     netlink.close()
     await database.close()
 
@@ -112,6 +118,27 @@ async def test_del_leaves_a_pod_alone_whose_name_ends_alike(node: Node) -> None:
     goes = (await agent.attach(job)).host_name
     await agent.detach(job)
     assert (node.has(stays), node.has(goes)) == ((True,) * 3, (False,) * 3)
+
+
+@pytest.mark.parametrize("mode", [TrafficMode.ENCAP, TrafficMode.POLICY_ONLY])
+async def test_del_takes_the_link_down_before_the_pod_loses_its_rules(node: Node, mode: TrafficMode) -> None:
+    agent = await node.agent(mode)
+    request = node.after_primary(ONE, "10.9.0.2/24") if mode.chained else node.request(ONE, "web")
+    name = (await agent.attach(request)).host_name
+    is_up = []
+    node.interfaces.subscribe(
+        lambda _: is_up.append(name in node.ovs.namespace.run("ip", "link", "show", "up"))
+    )
+    await agent.detach(request)
+    assert is_up == [False]
+
+
+async def test_add_returns_after_the_first_gratuitous_arp(node: Node) -> None:
+    agent = await node.agent()
+    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0806)) as listener:
+        attachment = await agent.attach(node.request(ONE, "web"))
+        assert select.select([listener], [], [], 30)[0]  # blocks the event loop, so no later turn is sent
+        assert attachment.addresses[0].ip.packed in listener.recv(100)
 
 
 async def test_add_is_refused_a_name_that_another_pod_has(node: Node) -> None:
