@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Collection
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import TypeVar
@@ -36,6 +36,7 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.nodes.podmtu import set_route_mtu
 from agent.core.policies.readiness import Readiness
 from agent.datapath.ovs.bridge import OVSBridge, random_mac
+from agent.datapath.pipeline.results import ProgrammerError
 from agent.host import veth
 from agent.host.netlink import Netlink, NetworkNamespaceGone
 from agent.net.model import IPAddress, IPInterface, NodeConfig, PodInterface, PoolSubnet
@@ -45,6 +46,8 @@ from runtime import log
 logger = log.get(__name__)
 
 T = TypeVar("T")
+
+REVALIDATION_TIMEOUT = 2.0  # seconds
 
 
 class PodAttacher:
@@ -67,8 +70,10 @@ class PodAttacher:
         disable_tx_checksum_offload: bool = False,
         pools: PoolIPAM | None = None,
         claims: AddressClaims | None = None,
+        wait_enforced: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         self._claims = claims
+        self._wait_enforced = wait_enforced
         self._parts = CNIDependencies(
             node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools
         )
@@ -205,6 +210,13 @@ class PodAttacher:
             await self._claims.admit(interface, offline=readiness is Readiness.FROM_DISK)
         self._parts.connectivity.install_pod(interface)
         await self._commit(interface.name)
+        if self._wait_enforced is not None:
+            try:
+                async with asyncio.timeout(REVALIDATION_TIMEOUT):
+                    await self._wait_enforced()
+            except (TimeoutError, ProgrammerError) as error:  # no cached flow admits a new port's packets
+                reason = str(error) or "Open vSwitch is still revalidating its flows"
+                logger.warning("The first packets of %s/%s may be lost: %s", *interface.key, reason)
 
     async def _await_policies(self, request: Request, interface: PodInterface) -> Readiness:
         deadline = time.monotonic() + self._policy_wait_timeout

@@ -32,6 +32,10 @@ async def _no_pods(ended: Sequence[EndedPod]) -> tuple[str, ...]:
     return ()
 
 
+async def _no_switch() -> None:
+    pass
+
+
 class _Pacer:
     """Spaces acknowledgements, because each one costs the controller a read and a wake-up."""
 
@@ -64,6 +68,7 @@ class ControllerChannel:
         # Returns the addresses of those ended Pods that stay connected, once the others are disconnected.
         self.still_running: Callable[[Sequence[EndedPod]], Awaitable[tuple[str, ...]]] = _no_pods
         self.has_stale_rules: Callable[[], bool] = lambda: False  # rules that the checkpoints have replaced
+        self.wait_enforced: Callable[[], Awaitable[None]] = _no_switch  # for the datapath's cache
         self._realized: Checkpoint | None = None
         self._urgent_version = 0  # of the last urgent checkpoint
         self._pacer = _Pacer()
@@ -138,6 +143,7 @@ class ControllerChannel:
         )
         if delay := self._pacer.reserve(self.cluster_size(), is_awaited or bool(checkpoint.ended)):
             return delay
+        await self.wait_enforced()
         self.send(message)
         return None
 

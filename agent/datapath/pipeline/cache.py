@@ -5,7 +5,7 @@ the old verdict, in both directions, for as long as traffic kept the entry alive
 every case. Upstream's end-to-end suite hit the same problem on this datapath. A second purge follows shortly
 after the first, because a purge skips entries that a revalidator is holding.
 
-The kernel datapath does not need this.
+The kernel datapath does not need this. See also revalidation.py.
 """
 
 from __future__ import annotations

@@ -20,6 +20,7 @@ import random
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from operator import itemgetter
 from pathlib import Path
 
@@ -40,7 +41,9 @@ from agent.datapath.pipeline.group_meter_state import GroupMeterState
 from agent.datapath.pipeline.installer import Installer
 from agent.datapath.pipeline.restoration import Restoration
 from agent.datapath.pipeline.results import CommitResult, FlowFailure, ProgrammerError
+from agent.datapath.pipeline.revalidation import Revalidation
 from agent.datapath.pipeline.tables import DECLARED, Layout, Table
+from agent.datapath.pipeline.unixctl import control_socket
 from agent.net.model import NodeConfig
 from runtime.timeouts import wait_for
 
@@ -67,8 +70,8 @@ class FlowProgrammer:
     ) -> None:
         """Create a programmer for the bridge's .mgmt ``socket``, without connecting.
 
-        ``unixctl`` is vswitchd's control socket, needed only on the userspace datapath. ``last_round`` is the
-        fallback if ``run_dir`` has no cookie round. ``packet_ins`` receives the packet-ins.
+        ``unixctl`` is vswitchd's control socket or run directory, by default that of ``socket``.
+        ``last_round`` is the fallback if ``run_dir`` has no cookie round. ``packet_ins`` gets the packet-ins.
         """
         self.socket = str(socket)
         self.node = node
@@ -77,6 +80,8 @@ class FlowProgrammer:
         self.round = load_round(run_dir / ROUND_FILE, self.layout.fingerprint, last_round)
         self.restoration = Restoration(unixctl if node.userspace_datapath else None, run_dir)
         self._cache = DatapathCache(self.restoration.control) if node.userspace_datapath and unixctl else None
+        control = partial(control_socket, Path(unixctl or Path(socket).parent))
+        self._revalidation = Revalidation(control, self._wake_revalidators)
         self._desired = Desired()
         self._groups: GroupMeterState[Group] = GroupMeterState("group")
         self._meters: GroupMeterState[Meter] = GroupMeterState("meter")
@@ -291,6 +296,7 @@ class FlowProgrammer:
                 log.warning("vswitchd was restarted: putting back conntrack entries, groups and flows")
                 await self.restoration.before_flows(connection)
             result = await self._installer.apply_difference(connection, found)
+            self._revalidation.note_change()  # an interrupted commit may have been applied
             log.info("after the reconnect: %s", result)
 
     def _are_there(self, found: Iterable[Flow]) -> bool:
@@ -365,6 +371,11 @@ class FlowProgrammer:
         commit.add_done_callback(self._committed)
         return await asyncio.shield(commit)
 
+    async def wait_enforced(self) -> None:
+        """Commit, and wait until no cached flow has an earlier verdict. Raises ProgrammerError."""
+        await self.commit()
+        await self._revalidation.wait()
+
     def _committed(self, commit: asyncio.Task[CommitResult]) -> None:
         self._commits.discard(commit)
         if not commit.cancelled():
@@ -384,9 +395,16 @@ class FlowProgrammer:
             await asyncio.sleep(FIRST_RETRY)
 
     async def _in_effect(self, result: CommitResult) -> CommitResult:
-        if self._cache is not None and result.total:
-            await self._cache.forget()
+        if result.total:
+            self._revalidation.note_change()
+            if self._cache is not None:
+                await self._cache.forget()
         return result
+
+    def _wake_revalidators(self) -> None:
+        """Delete the flows with an unused cookie: any flow modification starts a round of revalidation."""
+        unused = cookie(self.round, Category.DEFAULT, 0xFFFFFFFF)
+        self.send(lambda xid: m.delete_by_cookie(xid, unused, 2**64 - 1))
 
     def send(self, message: Callable[[int], bytes]) -> bool:
         """Send ``message(xid)``, such as a packet-out or resume. Return False, without queuing it, if the

@@ -91,9 +91,7 @@ class Restoration:
     def control(self) -> Path:
         """vswitchd's control socket. Only for nodes on the userspace datapath."""
         assert self._socket is not None
-        if not self._socket.is_dir():
-            return self._socket
-        return unixctl.socket_of_vswitchd(self._socket) or self._socket / "ovs-vswitchd.ctl"
+        return unixctl.control_socket(self._socket)
 
     async def configure(self) -> None:
         """Disable conntrack's TCP sequence check, which each vswitchd restart enables. Restored entries have

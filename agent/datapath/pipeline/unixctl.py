@@ -102,6 +102,11 @@ async def _reply(reader: asyncio.StreamReader) -> dict[str, object]:
         return value
 
 
+def control_socket(path: Path) -> Path:
+    """Return the control socket of vswitchd, given either that socket or the run directory."""
+    return (socket_of_vswitchd(path) or path / "ovs-vswitchd.ctl") if path.is_dir() else path
+
+
 def socket_of_vswitchd(run_dir: Path) -> Path | None:
     """Return the control socket of the vswitchd in a run directory. Its name usually includes the PID."""
     fixed = run_dir / "ovs-vswitchd.ctl"

@@ -42,6 +42,7 @@ class NetworkPolicies(Feature):
         if not agent.settings.external:
             agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
         agent.policies.channel.has_stale_rules = self._has_stale_rules
+        agent.policies.channel.wait_enforced = agent.switch.programmer.wait_enforced
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         config, file = agent.settings.config, audit_file(agent.settings)
         percent = config.namespace_limits.packet_in_percent

@@ -87,6 +87,7 @@ class Pods(Feature, CNIProvider, HoldProvider):
             policy_wait_timeout=value.policy_wait_timeout,
             disable_tx_checksum_offload=value.disable_tx_checksum_offload,
             claims=self._claims,
+            wait_enforced=agent.switch.programmer.wait_enforced,
         )
         self.chained = self._attacher if isinstance(self._attacher, ChainedAttacher) else None
         self._server = CNIServer(

@@ -15,10 +15,12 @@ pytestmark = pytest.mark.usefixtures("virtual_time")
 ROUTINE, URGENT, ENDED = {}, {"urgent": True}, {"ended": (EndedPod("a", "p", "u", "10.0.0.2"),)}
 
 
-async def acknowledgements(checkpoints, has_stale_rules=lambda: False):
+async def acknowledgements(checkpoints, has_stale_rules=lambda: False, revalidation=0):
     """Realize a checkpoint at each time. Return the time and number of each that is acknowledged."""
     channel, sent, began = ControllerChannel("n1", None, lambda: 5000), [], loop_time()
     channel.has_stale_rules = has_stale_rules
+    if revalidation:
+        channel.wait_enforced = lambda: asyncio.sleep(revalidation)
     send = channel.send
     channel.send = lambda each: (
         sent.append((round(loop_time() - began, 1), each.position.version)),
@@ -58,3 +60,7 @@ async def test_after_a_burst_an_agent_sends_one_acknowledgement_a_second():
 async def test_nothing_is_acknowledged_while_replaced_rules_are_enforced():
     until = loop_time() + 4.9
     assert await acknowledgements([(0, URGENT)], lambda: loop_time() < until) == [(5, 1)]
+
+
+async def test_a_checkpoint_is_acknowledged_after_a_revalidation_that_began_later():
+    assert await acknowledgements([(0, URGENT), (1, URGENT)], revalidation=2) == [(2, 1), (4, 2)]
