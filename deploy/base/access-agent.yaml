@@ -77,6 +77,9 @@ rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-memberlist-keys], verbs: [list, watch]}
   # Log in to the file server of a PacketCapture.
   - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-packetcapture-fileserver-auth], verbs: [get]}
+  # When stopping, check whether another agent will maintain the saved policies for Nodes. Without this rule,
+  # the agent assumes a rollback, and deletes them whenever its Pod is deleted.
+  - {apiGroups: [apps], resources: [daemonsets], resourceNames: [antrea-agent], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -30,6 +30,13 @@ spec:
   appliedTo: [{podSelector: {matchLabels: {k8s-app: kube-dns}}}]
   ingress: [{action: Drop, ports: [{port: 9}]}]
 """
+NODE_POLICY = """
+apiVersion: crd.antrea.io/v1beta1
+kind: ClusterNetworkPolicy
+metadata: {name: nodes}
+spec: {priority: 5, appliedTo: [{nodeSelector: {}}], ingress: [{action: Drop, ports: [{port: 9}]}]}
+"""
+SAVED_POLICIES = "cat /var/lib/antrea/node-policies.nft 2>/dev/null || true"
 POOL_SETTINGS = (
     "--set=featureGates.AntreaIPAM=true --set=featureGates.SecondaryNetwork=true "
     "--set=trafficEncapMode=noEncap --set=noSNAT=true --set=enableBridgingMode=true"
@@ -177,7 +184,9 @@ def test_node_policies_and_layer_7_rules_outlive_the_agents_pod(cluster: Cluster
 
             assert get("/hostname") == ["200", "200"]
             assert_agents_recognize_their_own_writes()
+            wait_for_output("10250", lambda: node.machine.shell(SAVED_POLICIES))
             with agent_deleted(cluster, node.name):
+                assert "10250" in node.machine.shell(SAVED_POLICIES)
                 node.machine.run("nft", "flush", "ruleset")
                 assert "antrea-policies\n" not in node.machine.shell("nft list tables")
                 assert kubelet_refuses_peer()
@@ -242,7 +251,12 @@ def test_a_stateful_set_with_a_pool_and_pods_with_two_interfaces(cluster: Cluste
 
 
 def test_status_reports_a_stopped_agent(cluster: Cluster) -> None:
-    pod = {"spec": {"containers": [{"name": "antrea-agent", "command": ["false"]}]}}
+    """The new template also lacks ANTREA_STATE_DIR, as in a rollback, so the saved policies are deleted."""
+    cluster.kubectl("apply", "-f", "-", input=NODE_POLICY)
+    for each in cluster.nodes:
+        wait_for_output(r"dport 9\b", functools.partial(each.machine.shell, SAVED_POLICIES))
+    older = [{"name": "ANTREA_STATE_DIR", "$patch": "delete"}]
+    pod = {"spec": {"containers": [{"name": "antrea-agent", "command": ["false"], "env": older}]}}
     patch = json.dumps({"spec": {"updateStrategy": {"type": "OnDelete"}, "template": pod}})
     cluster.kubectl("-n", "kube-system", "patch", "daemonset/antrea-agent", "-p", patch)
     # The aggregator's Pod can only be removed from a node whose agent runs.
@@ -266,6 +280,8 @@ def test_status_reports_a_stopped_agent(cluster: Cluster) -> None:
     )
     done = cluster.antctl("status", "-o", "json", check=False)
     assert (done.returncode, json.loads(done.stdout)["healthy"]) == (1, False)
+    assert [each.name for each in cluster.nodes if not each.machine.shell(SAVED_POLICIES)] == [node]
+    cluster.kubectl("delete", "-f", "-", input=NODE_POLICY)
 
 
 def test_uninstall_leaves_only_the_policies(cluster: Cluster) -> None:

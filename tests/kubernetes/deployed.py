@@ -26,6 +26,8 @@ from typing import Any
 
 from agent.core.cni.errors import CNIError
 from agent.core.cni.offline import OfflineGate
+from agent.core.nodepolicies.enforcement import TABLE
+from agent.core.nodepolicies.saved import FILE
 from agent.core.nodes.objects import TRANSPORT_ANNOTATION
 from agent.core.policies.readiness import PolicyReadiness
 from client import kubeconfig
@@ -82,7 +84,7 @@ SETTINGS = {
     "antrea-agent.conf": "ovsDatapathType: netdev\nnodePortLocal: {enable: true}\n"
     + "multicluster: {enableGateway: true, enableStretchedNetworkPolicy: true}\n"
     + GATES.replace("{", "{PacketCapture: true, FlowExporter: true, L7FlowExporter: true, ").replace(
-        "{", "{TrafficControl: true, NodeLatencyMonitor: true, Multicluster: true, "
+        "{", "{TrafficControl: true, NodeLatencyMonitor: true, Multicluster: true, NodeNetworkPolicy: true, "
     ),
     "antrea-controller.conf": "multicluster: {enableStretchedNetworkPolicy: true}\n"
     + yamlwriting.dump(periods.CONTROLLER)
@@ -117,6 +119,12 @@ apiVersion: crd.antrea.io/v1beta1
 kind: NetworkPolicy
 metadata: {name: own, namespace: default}
 spec: {priority: 5, appliedTo: [{group: own}], ingress: [{action: Drop}]}
+"""
+NODE_POLICY = """\
+apiVersion: crd.antrea.io/v1beta1
+kind: ClusterNetworkPolicy
+metadata: {name: nodes}
+spec: {priority: 5, appliedTo: [{nodeSelector: {}}], ingress: [{action: Drop, ports: [{port: 9}]}]}
 """
 DEFINITIONS = ROOT / "tests" / "data" / "network-policy-api"
 CLUSTERWIDE = """\
@@ -292,6 +300,7 @@ class Scenario:
         await asyncio.gather(self.checked(), Server(self).join())
         await asyncio.gather(self.renewed(), aggregate(self))
         await self.watch_nodes_directly()
+        await self.agents_deleted()
         await self.node_gone()
 
     async def old_tier(self) -> bool:
@@ -678,6 +687,27 @@ class Scenario:
             return "watch /nodes" in self.used("system:serviceaccount:kube-system:antrea-agent")
 
         await self.expect(is_watching, "the agent watches Nodes")
+
+    async def agents_deleted(self) -> None:
+        """Delete the DaemonSet, as an uninstallation does, while the Node has saved policies."""
+        file = self.kubelet.directory / "host/var/lib/antrea" / FILE
+        self.cluster.kubectl("apply", "-f", "-", input=NODE_POLICY)
+        await self.expect(lambda: asyncio.to_thread(file.exists), "the agent saves the Node's policies")
+        self.cluster.kubectl("-n", "kube-system", "delete", "daemonset/antrea-agent")
+
+        async def is_terminating() -> bool:
+            found = await self.cluster.get(PODS.path(), labelSelector="component=antrea-agent")
+            return all("deletionTimestamp" in pod["metadata"] for pod in found["items"])
+
+        await self.expect(is_terminating, "Kubernetes deletes the agent's Pod")
+        [name] = [each for each in self.kubelet.processes if each.endswith("/antrea-agent")]
+        agent = self.kubelet.processes.pop(name)
+        agent.terminate()
+        await asyncio.to_thread(agent.wait, stretched(20))
+        self.result["Node policies left"] = {
+            "file": file.exists(),
+            "kernel": "dport 9" in sh("nft", "list", "table", *TABLE.split()),
+        }
 
     async def node_gone(self) -> None:
         """The last thing: a Node that leaves takes its AntreaAgentInfo along."""

@@ -196,6 +196,10 @@ def test_a_support_bundle_comes_to_a_file_server(deployed: dict[str, Any]) -> No
     assert deployed["collected"] == [1, "node-1_own.tar.gz"]
 
 
+def test_deleting_the_daemon_set_deletes_only_the_saved_node_policies(deployed: dict[str, Any]) -> None:
+    assert deployed["Node policies left"] == {"file": False, "kernel": True}
+
+
 @pytest.mark.parametrize(
     "component", ["antrea-controller", "antrea-agent", "external-node", "flow-aggregator"]
 )

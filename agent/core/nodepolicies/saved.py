@@ -11,6 +11,7 @@ import asyncio
 import hashlib
 import os
 import re
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -42,7 +43,8 @@ class SavedPolicies:
         self._directory, self._path = directory, directory / FILE
         self._table, self._exemptions = Table(table), exemptions
         self._render: Callable[[], str] = str
-        self._loaded = False
+        self._loaded = self._abandoned = False
+        self._writing = threading.Lock()
         self.problem = ""
         self.on_problems: Callable[[list[str]], None] = lambda _: None
         self.loop = ReconcileLoop(
@@ -83,9 +85,22 @@ class SavedPolicies:
         self._render = render
         self.loop.trigger()
 
+    async def exists(self) -> bool:
+        return await asyncio.to_thread(os.path.exists, self._path)
+
+    async def abandon(self, reason: str) -> None:
+        """Delete the file, and never write it again. The kernel's table stays."""
+        self._abandoned = True
+        try:
+            await asyncio.to_thread(self._write_unless_abandoned, "")
+        except OSError as error:
+            logger.error("Failed to delete %s: %s. Delete it by hand", self._path, error.strerror)
+        else:
+            logger.info("Deleted the saved Node policies in %s, because %s", self._path, reason)
+
     async def discard(self) -> bool:
         """Delete the file now. Return whether there was one."""
-        existed = await asyncio.to_thread(os.path.exists, self._path)
+        existed = await self.exists()
         self._render = str
         try:
             await self._reconcile()
@@ -95,7 +110,7 @@ class SavedPolicies:
 
     async def _reconcile(self) -> None:
         try:
-            await asyncio.to_thread(lambda: self._write(self._render()))
+            await asyncio.to_thread(lambda: self._write_unless_abandoned(self._render()))
         except OSError as error:
             self._report(
                 f"The Node policies cannot be saved in {self._directory}: {error.strerror}. After a reboot, "
@@ -126,6 +141,10 @@ class SavedPolicies:
         if content != _with_header(script):
             raise ValueError("the file is damaged, or has the format of another version")
         return script.decode(), outdated
+
+    def _write_unless_abandoned(self, body: str) -> None:
+        with self._writing:
+            self._write("" if self._abandoned else body)
 
     def _write(self, body: str) -> None:
         """Make the file match ``body``, durably. Raises OSError."""

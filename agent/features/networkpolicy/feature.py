@@ -6,6 +6,7 @@ from agent.config import Settings
 from agent.config.limits import SHARED_RESOURCES
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.nodepolicies.departure import Departure
 from agent.core.nodepolicies.registration import Registration
 from agent.core.packets import resolver
 from agent.core.packets.handling import PacketHandling, audit_file
@@ -107,6 +108,15 @@ class NetworkPolicies(Feature):
         if not self._declared:
             self.agent.rules.keep_table_until(supervisor, self.wait_synced)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
+        settings, saved = self.agent.settings, self.agent.rules.saved
+        if (
+            saved
+            and settings.state_path
+            and settings.pod_name
+            and settings.gates.enabled("NodeNetworkPolicy")
+        ):
+            departure = Departure(self.agent.kube, settings.namespace, settings.pod_name, saved)
+            departure.start(supervisor, self.agent.local_pods)
 
     async def wait_synced(self) -> None:
         if not self._policies.disk.has_state:
