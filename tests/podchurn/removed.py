@@ -41,7 +41,9 @@ STEPS = {
         AGENT,
         {"agent.core.policies.controller.PolicyController.apply": _apply_one_by_one},
     ),
-    "waiting": Removal("a slow agent", CONTROLLER, {"controller.core.pods.claims.Claims._waits": _nothing}),
+    "waiting": Removal(
+        "a slow agent", CONTROLLER, {"controller.core.pods.claims.Claims._waits": lambda *_: ()}
+    ),
     "holding": Removal("no agent", AGENT, {f"{_CLAIMS}.hold_flows": lambda *_: ()}),
     "storing holds": Removal(
         "no agent, and the other restarts", AGENT, {f"{_CLAIMS}.PodClaims._save": _nothing}

@@ -14,8 +14,7 @@ from controller.core.pods.checkpoints import Checkpoints
 from controller.core.pods.holds import HoldPlanner, Refused
 from runtime.clustersize import period_factor
 from runtime.loopclock import loop_time
-from runtime.pace import paced
-from runtime.workqueue import WorkQueue
+from runtime.workqueue import ReconcileLoop, WorkQueue
 
 RESYNC: Final = 3.0  # seconds until a hold follows a changed label or policy; grows with the cluster
 
@@ -25,11 +24,14 @@ class OpenClaim:
     node: str
     claim: Claim
     respond: Callable[[Decision], None]
-    deadline: float | None = None  # of the wait for other Nodes, once it has begun
     awaited: frozenset[str] = frozenset()
     watched: set[str] = field(default_factory=set)  # the Nodes whose acknowledgement changes the decision
     decision: Decision | None = None
     closed: bool = False
+
+    @property
+    def is_starting(self) -> bool:
+        return not (self.claim.held or self.decision)
 
 
 class Claims:
@@ -43,22 +45,25 @@ class Claims:
         self._early: set[OpenClaim] = set()  # this replica has not reached their versions
         self._watchers = defaultdict[str, set[OpenClaim]](set)
         self._missed: dict[str, int] = {}  # by Node: the last version that it did not acknowledge in time
-        # Starting Pods have their own queue, so that the holds of a long outage do not delay them.
-        self.starting = WorkQueue(self._reconcile, name="pod-claims", workers=256)
-        self.held = WorkQueue(self._reconcile, name="pod-holds", workers=8)
+        self._due: dict[OpenClaim, None] = {}  # of starting Pods, in the order of arrival
+        self._deadlines: dict[OpenClaim, float] = {}  # of their waits for other Nodes
+        # One pass decides all starting Pods, so a slow batch does not limit their rate. Holds have their own
+        # queue, so that a long outage does not delay those Pods.
+        self.starting = ReconcileLoop("pod-claims", lambda: ask(self._decide_starting()), at_start=False)
+        self.held = WorkQueue[OpenClaim](lambda entry: ask(self._decide(entry)), name="pod-holds", workers=8)
         checkpoints.listeners.append(self._batch_published)
         self._progress.acknowledged.listeners.append(self._acknowledged)
 
     def open(self, node: str, claim: Claim, respond: Callable[[Decision], None]) -> OpenClaim:
         entry = OpenClaim(node, claim, respond)
-        self._queue(entry).add(entry)
+        self._schedule(entry)
         return entry
 
     def close(self, entry: OpenClaim) -> None:
         entry.closed = True
         self._early.discard(entry)
         self._watch(entry, ())
-        self.starting.discard(entry)
+        self._deadlines.pop(entry, None)
         self.held.discard(entry)
 
     async def fresh(self, query: AddressQuery) -> FreshAddresses:
@@ -92,21 +97,25 @@ class Claims:
         except Refused:
             return ()
 
-    def _queue(self, entry: OpenClaim) -> WorkQueue[OpenClaim]:
-        return self.held if entry.claim.held or entry.decision else self.starting
+    def _schedule(self, entry: OpenClaim) -> None:
+        if entry.is_starting:
+            self._due[entry] = None
+            self.starting.trigger_now()
+        else:
+            self.held.add(entry)
 
     def _batch_published(self, _: object) -> None:
         version = self._checkpoints.current.position.version
         for entry in [each for each in self._early if each.claim.version <= version]:
             self._early.remove(entry)
-            self._queue(entry).add(entry)
+            self._schedule(entry)
 
     def _acknowledged(self, node: str) -> None:
         if node in self._missed and not self._progress.is_late(node, self._missed[node]):
             del self._missed[node]
         for entry in self._watchers.get(node, ()):
             if not self._progress.is_late(node, entry.claim.version):
-                self._queue(entry).add(entry)
+                self._schedule(entry)
 
     def _watch(self, entry: OpenClaim, nodes: Iterable[str]) -> None:
         for node in entry.watched:
@@ -117,7 +126,17 @@ class Claims:
         for node in entry.watched:
             self._watchers[node].add(entry)
 
-    async def _reconcile(self, entry: OpenClaim) -> None:
+    def _decide_starting(self) -> Generator[None, None, float | None]:
+        """Decide the claims that are due, and return the seconds until the next deadline."""
+        now = loop_time()
+        self._due |= {entry: None for entry, deadline in self._deadlines.items() if deadline <= now}
+        for entry in list(self._due):
+            del self._due[entry]
+            yield from self._decide(entry)
+            yield
+        return min(self._deadlines.values()) - loop_time() if self._deadlines else None
+
+    def _decide(self, entry: OpenClaim) -> Generator[None, None, None]:
         claim = entry.claim
         if entry.closed:
             return
@@ -125,9 +144,9 @@ class Claims:
             self._early.add(entry)
             return
         try:
-            if self._enabled and self._queue(entry) is self.starting and await self._waits(entry):
+            if self._enabled and entry.is_starting and (yield from self._waits(entry)):
                 return
-            holds = await self._holds(entry) if self._enabled else ()
+            holds = (yield from self._holds(entry)) if self._enabled else ()
             decision = Decision(claim.container, claim.version, holds)
         except Refused as error:
             decision = Decision(claim.container, claim.version, refusal=str(error))
@@ -145,29 +164,30 @@ class Claims:
         most_held = max((len(self._watchers[node]) for node in late), default=0)
         self.held.add_after(entry, max(RESYNC * period_factor(self._cluster_size), most_held / 200))
 
-    async def _holds(self, entry: OpenClaim) -> tuple[Hold, ...]:
+    def _holds(self, entry: OpenClaim) -> Generator[None, None, tuple[Hold, ...]]:
         # A Node that has the Pod's version keeps it, so only the late ones need another look.
         held = {hold.node for hold in entry.decision.holds} if entry.decision else set()
         among = held if held and held == entry.watched else None
-        return await self._ask(self._planner.holds(entry.node, entry.claim, among))
+        return self._planner.holds(entry.node, entry.claim, among)
 
-    async def _waits(self, entry: OpenClaim) -> bool:
+    def _waits(self, entry: OpenClaim) -> Generator[None, None, bool]:
         """Return whether the Pod still waits for a Node whose agent is known and has been keeping up."""
         version = entry.claim.version
-        if entry.deadline is None:
-            exposure = await self._ask(self._planner.exposure(entry.node, entry.claim))
+        if (deadline := self._deadlines.pop(entry, None)) is None:
+            exposure = yield from self._planner.exposure(entry.node, entry.claim)
             entry.awaited = exposure.concerned() - {entry.node}
-            entry.deadline = loop_time() + longest_wait(self._cluster_size)
+            deadline = loop_time() + longest_wait(self._cluster_size)
         entry.awaited = self._progress.late(entry.awaited, version)
         # Checkpoints are sent in about the same order, so the last Node causes the fewest further checks.
         last = next((node for node in reversed(list(entry.awaited)) if self._is_awaited(node, version)), None)
-        if last is not None and loop_time() < entry.deadline:
+        if last is not None and loop_time() < deadline and not entry.closed:
             self._watch(entry, [last])
-            self.starting.add_after(entry, entry.deadline - loop_time())
+            self._deadlines[entry] = deadline
             return True
-        async for node in paced(entry.awaited):
+        for node in entry.awaited:
             if self._is_awaited(node, version):
                 self._missed[node] = version
+            yield
         entry.awaited = frozenset()
         return False
 

@@ -180,7 +180,11 @@ async def test_a_checkpoint_is_urgent_only_where_a_new_pod_waits_for_it(replica,
 async def test_a_burst_of_claims_is_decided_in_a_few_iterations_of_the_event_loop(replica, monkeypatch):
     """On a busy controller, each iteration takes tens of milliseconds."""
     monkeypatch.setattr(Pace, "due", lambda _: False)
-    pods = [await replica.put(f"pod-{number}", "n1", f"10.0.1.{number}") for number in range(10, 110)]
+    replica.settles = False
+    pods = [
+        await replica.put(f"pod-{each}", "n1", f"10.1.{each // 200}.{each % 200}") for each in range(1000)
+    ]
+    await replica.settle()
     decisions = []
     for claim in pods:
         replica.claims.open("n1", claim, decisions.append)
