@@ -39,13 +39,21 @@ def announcement(status: PodStatus) -> Announcement | None:
         if condition.type == ANNOUNCED:
             try:
                 found = _decode(condition.message or "")
-                for ip in found.ips:
-                    to_bytes(ip)
+                if not all(map(_is_pod_address, found.ips)):
+                    return None
             except (ValueError, msgspec.DecodeError, RecursionError):
                 return None
             families = {":" in ip for ip in found.ips}
             return found if len(families) == len(found.ips) else None
     return None
+
+
+def _is_pod_address(ip: str) -> bool:
+    """Return whether it is a routable unicast address, and not an IPv4-mapped one. Raises ValueError."""
+    address = to_bytes(ip)  # faster than the ipaddress module, and this runs for each Pod event
+    if ":" in ip:
+        return any(address[:10]) and not (address[0] == 0xFF or b"\xfe\x80" <= address < b"\xfe\xc0")
+    return not (address[12] in (0, 127) or 224 <= address[12] < 240 or ip == "255.255.255.255")
 
 
 def reported_addresses(status: PodStatus) -> tuple[str, ...]:
