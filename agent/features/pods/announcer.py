@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 import msgspec
@@ -24,6 +24,8 @@ from runtime.workqueue import WorkQueue
 WITHDRAW_AFTER = 5.0
 
 NO_POD = "the Pod does not exist"  # an error of a Sandbox
+
+_EXPECTED = ApiError, ConnectionFailed, OSError
 
 Key = tuple[str, str]
 
@@ -74,22 +76,28 @@ def announced_addresses(interface: PodInterface) -> tuple[str, ...]:
 
 
 class Announcer:
-    """``wanted`` returns whether the controller reads announcements. ``on_result`` follows each attempt."""
+    """``wanted`` returns whether the controller reads announcements. ``on_result`` follows each attempt.
+
+    ``prepare`` runs before a sandbox's addresses are first written, and may raise OSError.
+    """
 
     def __init__(
-        self, kube: RestClient, wanted: Callable[[], bool], on_result: Callable[[Sandbox], None]
+        self,
+        kube: RestClient,
+        wanted: Callable[[], bool],
+        on_result: Callable[[Sandbox], None],
+        prepare: Callable[[], Awaitable[None]],
     ) -> None:
         self._kube = kube
         self._wanted = wanted
         self._on_result = on_result
+        self._prepare = prepare
         self._sandboxes: dict[Key, Sandbox] = {}
         self._locks = KeyedLocks()
         self.last_version = 0  # of the last write
         self.pods = KeyedInformer("Pod", _unless_ended, tuple_key)
         self.pods.on_object(self._on_pod)
-        self.queue = WorkQueue(
-            self._reconcile, name="pod-announcements", expected=(ApiError, ConnectionFailed), workers=16
-        )
+        self.queue = WorkQueue(self._reconcile, name="pod-announcements", expected=_EXPECTED, workers=16)
 
     def add(self, interface: PodInterface, *, is_new: bool) -> Sandbox:
         """Start announcing a sandbox's addresses, unless that has begun."""
@@ -125,7 +133,7 @@ class Announcer:
             return
         try:
             await self._announce(key, sandbox, pod if pod and pod.runs_in(sandbox) else None)
-        except (ApiError, ConnectionFailed) as error:
+        except _EXPECTED as error:
             sandbox.is_new, sandbox.error = False, str(error)
             raise
         finally:
@@ -139,6 +147,8 @@ class Announcer:
         announced = announcement(pod.status)
         if pod.version < sandbox.version or not (announced or self._wanted()):
             return
+        if not sandbox.version:
+            await self._prepare()
         for other_key, other in list(self.pods.objects.items()) if not sandbox.version else ():
             if other_key != key and not set(sandbox.ips).isdisjoint(current_addresses(other.status)):
                 await self._write(other_key, other)

@@ -53,9 +53,11 @@ class PodClaims:
 
     def __init__(self, agent: Agent, ipam: HostLocalIPAM) -> None:
         self._agent, self._programmer, self._channel = agent, agent.switch.programmer, agent.policies.channel
-        self._announcer = Announcer(agent.kube, lambda: self._channel.supported, self._on_announced)
         self._fresh = FreshList(
             agent.settings.run_dir, ipam, self._channel, lambda: self._announcer.last_version
+        )
+        self._announcer: Announcer = Announcer(
+            agent.kube, lambda: self._channel.supported, self._on_announced, self._fresh.save
         )
         self._file = StateFile(agent.settings.run_dir / "held-pods.json", HeldPod)
         self._open: dict[str, HeldPod] = {}  # by container
@@ -83,8 +85,7 @@ class PodClaims:
         for interface in interfaces.values():
             self._fresh.take(self._announcer.add(interface, is_new=False).ips)
         try:
-            stored = await self._file.load()
-            self._open = {each.claim.container: each for each in stored if each.claim.container in interfaces}
+            self._open = await self._load(interfaces)
             await self._declare()
         except ValueError as error:
             logger.warning(
@@ -95,6 +96,31 @@ class PodClaims:
             }
             self._loop.trigger()
         self._send()
+
+    async def _load(self, interfaces: dict[str, PodInterface]) -> dict[str, HeldPod]:
+        """Return the stored claims of these containers. Raises ValueError.
+
+        All are checked before any is declared: withdrawing a flow also deletes the previous agent's.
+        """
+        ports = {each.name: each for each in interfaces.values()}
+        build, found = self._programmer.builder(Category.NETWORK_POLICY), {}
+        for entry in await self._file.load():
+            claim = entry.claim
+            if (interface := interfaces.get(claim.container) or ports.get(entry.port)) is None:
+                continue
+            try:
+                expected = _claim(interface, version=claim.version, fresh=claim.fresh, held=True)
+                if (entry.port, claim) != (interface.name, expected):
+                    raise ValueError("it does not match the Pod's interface")
+                async for _ in paced(hold_flows(build, claim.ips, entry.holds or ())):
+                    pass
+            except ValueError as error:
+                pod = "/".join(interface.key)
+                raise ValueError(
+                    f"Failed to read {self._file.path}: the entry of Pod {pod}: {error}"
+                ) from error
+            found[claim.container] = entry
+        return found
 
     def start(self, supervisor: Supervisor) -> None:
         self._agent.local_pods.add(self._announcer.pods)
@@ -182,7 +208,7 @@ class PodClaims:
     def _on_announced(self, sandbox: Sandbox) -> None:
         entry = self._open.get(sandbox.container)
         if entry is not None and sandbox.version and not entry.claim.version:
-            entry.claim = replace(entry.claim, version=sandbox.version)
+            entry.claim, entry.refusal = replace(entry.claim, version=sandbox.version), ""
             self._send()
         self._wake()
 

@@ -34,6 +34,7 @@ class FreshList:
         self._version = version
         self.addresses: set[str] = set()
         self._saved: set[str] = set()
+        self._saving = asyncio.Lock()
         self._number = 0  # of the last query
         self._taken: set[str] = set()  # since that query, whose response is outdated for them
         self._retry = Backoff(0.5, 15)
@@ -62,7 +63,9 @@ class FreshList:
 
     async def save(self) -> None:
         """Store the list. If that fails, delete the outdated one. Raises OSError if that fails too."""
-        if self._saved != self.addresses:
+        async with self._saving:  # a write in progress may have an address that was taken since
+            if self._saved == self.addresses:
+                return
             try:
                 self._saved = set(await self._file.save(lambda: sorted(self.addresses)))
             except OSError:
