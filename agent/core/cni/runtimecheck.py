@@ -108,16 +108,20 @@ def _is_full(directory: Path) -> bool:
 
 
 class RuntimeCheck:
-    """Provides the AntreaAgentInfo condition CNIPluginReady."""
+    """Provides the AntreaAgentInfo condition CNIPluginReady.
 
-    def __init__(self, runtime: ContainerRuntime, run_dir: Path) -> None:
+    Without a known ``runtime``, the condition exists only while the disk is full.
+    """
+
+    def __init__(self, runtime: ContainerRuntime | None, run_dir: Path) -> None:
         self._runtime = runtime
         self._run_dir = run_dir
         self._cached: tuple[int, CNIDirectories] | None = None
-        self._state = {"status": "Unknown", "message": "The CNI directories have not been checked yet."}
+        unchecked = {"status": "Unknown", "message": "The CNI directories have not been checked yet."}
+        self._state = unchecked if runtime else {}
 
     def condition(self) -> dict[str, str]:
-        return {"type": CONDITION, **self._state}
+        return {"type": CONDITION, **self._state} if self._state else {}
 
     async def run(self, withheld: Callable[[], str | None] = lambda: None) -> None:
         while True:
@@ -126,7 +130,8 @@ class RuntimeCheck:
 
     def check(self, withheld: str | None = None) -> None:
         """Update the condition. Blocks."""
-        state = {"status": "True"}
+        runtime = self._runtime
+        state = {"status": "True"} if runtime else {}
         try:
             if _is_full(self._run_dir):
                 problem = (
@@ -134,17 +139,19 @@ class RuntimeCheck:
                     "of new Pods or changes of policies. Free some space."
                 )
                 state = {"status": "False", "reason": "DiskFull", "message": problem}
-            elif problem := diagnose(self._runtime, self._directories(), withheld):
+            elif runtime and (problem := diagnose(runtime, self._directories(runtime), withheld)):
                 state = {"status": "False", "reason": "PluginNotUsed", "message": problem}
         except (RuntimeQueryError, OSError, ValueError) as error:
-            state |= {"reason": "NotChecked", "message": f"Cannot check the CNI directories: {error}"}
+            message = f"Cannot check the CNI directories: {error}"
+            state = {"status": "True", "reason": "NotChecked", "message": message}
         if state != self._state:
-            logger.info("%s", state.get("message", f"{self._runtime.name} uses Antrea's CNI plugin"))
+            success = f"{runtime.name} uses Antrea's CNI plugin" if runtime else "The disk has space again"
+            logger.info("%s", state.get("message", success))
         self._state = state
 
-    def _directories(self) -> CNIDirectories:
+    def _directories(self, runtime: ContainerRuntime) -> CNIDirectories:
         """Query the runtime once after each of its starts, when it creates its socket."""
-        started = resolve_in_root(self._runtime.root, self._runtime.socket_path).stat().st_ctime_ns
+        started = resolve_in_root(runtime.root, runtime.socket_path).stat().st_ctime_ns
         if self._cached is None or self._cached[0] != started:
-            self._cached = started, self._runtime.cni_directories()
+            self._cached = started, runtime.cni_directories()
         return self._cached[1]

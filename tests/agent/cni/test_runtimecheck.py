@@ -94,6 +94,17 @@ def test_full_file_system_is_named_until_it_has_space(host: Path, directory: str
         assert check.condition()["status"] == "True"
 
 
+@pytest.mark.lab
+def test_with_an_unknown_runtime_only_a_full_disk_is_reported(tmp_path: Path) -> None:
+    with small_disk(tmp_path / "run") as disk:
+        check = RuntimeCheck(None, tmp_path / "run")
+        for change, reason in ((disk.fill, "DiskFull"), (disk.empty, None)):
+            change()
+            check.check()
+            assert check.condition().get("reason") == reason
+        assert check.condition() == {}
+
+
 @pytest.mark.parametrize("answer", [b"", b"\xff", b"crio = 1", CRI_O.replace(b'"/conf/"', b"1")])
 def test_unusable_answer_is_reported_as_not_checked(host: Path, answer: bytes) -> None:
     assert checked(host, answer).condition()["reason"] == "NotChecked"
