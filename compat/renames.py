@@ -23,6 +23,7 @@ MODULES: dict[str, str] = {
     "agent.externalnode.lifelines": "agent.features.externalnode.control_plane_bypass",
     "agent.facts": "agent.datapath.node_ovs_info",
     "agent.feature": "agent.core.feature",
+    "agent.features.networkpolicy.isolation": "agent.core.policies.isolation",
     "agent.features.nodelatency.icmp": "agent.core.probing.icmp",
     "agent.figures": "agent.features.networkpolicy.metrics",
     "agent.flowexport": "agent.features.flowexport",

@@ -34,7 +34,7 @@ Version = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 
 def version_of(resource_version: str) -> int:
-    return int(resource_version) if resource_version.isdecimal() else 0
+    return int(resource_version) if resource_version.isdecimal() and len(resource_version) < 20 else 0
 
 
 def acknowledgement_interval(nodes: int) -> float:

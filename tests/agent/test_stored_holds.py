@@ -99,6 +99,7 @@ async def test_an_unreadable_file_keeps_the_flows(node, caplog, damage):
     ("before", "after"),
     [
         ("10.10.1.2", "10.10.1.x"),
+        ("10.10.1.2", "10.10.1.3"),
         ("80,81", "80,81000"),
         ('"10.10.0.6"', '"10.10.0.7"'),
         ('"held"', '"helt"'),

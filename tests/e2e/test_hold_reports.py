@@ -120,6 +120,25 @@ async def test_reports_agree_with_packets_during_and_after_a_hold(lab: Lab) -> N
                 await hold_and_release(bed, prober, vault, web)
 
 
+async def lose_the_holds(bed, prober):
+    """Restart node-1 with a damaged file and an empty switch. Its Pods stay closed without a controller."""
+    lab, agent, node = bed.lab, "node-1/antrea-agent", bed.lab.directory.node("node-1")
+    for process in (*lab.controllers(), agent):
+        await asyncio.to_thread(lab.stop_process, process)
+    (node.run / "held-pods.json").write_text("{")
+    lab.kill("node-1/ovs-vswitchd")
+    log = node.log / "antrea-agent.log"
+    size = log.stat().st_size
+    await asyncio.to_thread(lab.start_process, agent)
+    await eventually(lambda: b"The switch has been synchronized" in log.read_bytes()[size:], timeout=120)
+    denied = Probe("all", str(bed.pods["new"].netns), bed.pods["vault"].ip(4), 81, "TCP")
+    [result] = await asyncio.to_thread(prober.probe_all, [denied], stretched(4))
+    assert result.outcome == Outcome.TIMEOUT
+    for process in lab.controllers():
+        await asyncio.to_thread(lab.start_process, process)
+    await eventually(lambda: b"no longer isolated" in log.read_bytes()[size:], timeout=120)
+
+
 async def hold_and_release(bed, prober, vault, web):
     lab, ips = bed.lab, {name: pod.ips for name, pod in bed.pods.items()}
 
@@ -165,6 +184,9 @@ async def hold_and_release(bed, prober, vault, web):
     assert "dropped by a hold" in trace.stdout, trace
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o json")
     assert json.loads(trace.stdout)["reason"].startswith("Dropped on Node node-1 by a hold")
+
+    await lose_the_holds(bed, prober)
+    await compare(bed, prober, verdicts("new", held=True) | verdicts("old", held=True))  # either may be new
 
     await asyncio.to_thread(lab.start_process, "node-2/antrea-agent")
     await compare(bed, prober, verdicts("new", held=False))

@@ -9,6 +9,7 @@ resolve    resolves a rule's groups, Pods and named ports
 reconcile  applies dirty rules in one commit
 disk       persists the state in files and a write-ahead journal
 fqdn_cache caches addresses for FQDN rules; namefile persists them
+isolation  denies Pods' new connections while their policies or holds are unknown
 readiness  delays a new Pod until its policies are realized
 report     reports realized generations to the controller
 controller connects these components

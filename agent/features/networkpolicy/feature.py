@@ -11,10 +11,10 @@ from agent.core.nodepolicies.registration import Registration
 from agent.core.packets import resolver
 from agent.core.packets.handling import PacketHandling, audit_file
 from agent.core.packets.podnames import PodNames
+from agent.core.policies import isolation
 from agent.core.policies.fallback import SUFFIX
 from agent.core.policies.wire import rule_of
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
-from agent.features.networkpolicy import isolation
 from agent.features.networkpolicy.metrics import AgentCollector
 from runtime import log
 from runtime.tasks import Supervisor

@@ -78,6 +78,11 @@ class PodClaims:
         """The running Pods that have holds."""
         return [each for each in self._open.values() if each.claim.held and each.holds]
 
+    def with_unknown_holds(self) -> list[PodInterface]:
+        """Return the running Pods whose stored holds are lost."""
+        ports = {each.port for each in self._open.values() if each.claim.held and each.holds is None}
+        return [each for each in self._agent.interfaces if each.name in ports]
+
     async def restore(self) -> None:
         """Declare the previous agent's holds. Call it when the interfaces are restored."""
         interfaces = {each.container_id: each for each in self._agent.interfaces if _is_primary(each)}

@@ -17,6 +17,7 @@ from agent.core.cni.secondary import SecondaryInterfaces
 from agent.core.cni.server import CNIServer
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.policies import isolation
 from agent.core.policies.readiness import Readiness
 from agent.core.providers import BridgingProvider, CNIProvider, HoldProvider, IPAMPluginProvider
 from agent.features.pods.claims import PodClaims
@@ -133,7 +134,15 @@ class Pods(Feature, CNIProvider, HoldProvider):
             logger.warning("Timed out listing this Node's Pods; keeping all existing Pod interfaces")
             return None
 
+    def switch_is_empty(self) -> None:
+        if not (programmer := self.agent.switch.programmer).kept_flows:
+            isolation.isolate(programmer, self._claims.with_unknown_holds(), "holds")
+
     def start(self, supervisor: Supervisor) -> None:
+        programmer = self.agent.switch.programmer
+        supervisor.start(
+            "unknown-holds", lambda: isolation.release(programmer, self._claims.wait_synced, "holds")
+        )
         self._server.secondary = self.agent.find(SecondaryInterfaces)
         self._deleted.start(supervisor)
         self._claims.start(supervisor)
@@ -142,10 +151,10 @@ class Pods(Feature, CNIProvider, HoldProvider):
         if (staged := settings.run_dir / CONFLIST).exists():
             published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
             supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
-        if runtime := containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc")):
-            check = RuntimeCheck(runtime, settings.run_dir)
-            self.agent.conditions.append(check.condition)
-            supervisor.start("container-runtime", lambda: check.run(self._problem), OnCrash.RESTART)
+        runtime = containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc"))
+        check = RuntimeCheck(runtime, settings.run_dir)
+        self.agent.conditions.append(check.condition)
+        supervisor.start("container-runtime", lambda: check.run(self._problem), OnCrash.RESTART)
 
     async def wait_synced(self) -> None:
         await self._deleted.synced.wait()

@@ -1,8 +1,9 @@
-"""A list in a JSON file of the run directory: ``{"version": 1, "items": [...]}``."""
+"""A list in a JSON file of the run directory: ``{"version": 1, "items": [...], "crc32": 0}``."""
 
 from __future__ import annotations
 
 import asyncio
+import zlib
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Generic, Literal, TypeVar
@@ -17,6 +18,11 @@ T = TypeVar("T")
 class _Content(msgspec.Struct):
     version: Literal[1]
     items: list[Any]
+    crc32: int  # of the encoded items
+
+
+def _checksum(items: list[Any]) -> int:
+    return zlib.crc32(msgspec.json.encode(items))
 
 
 class StateFile(Generic[T]):
@@ -29,6 +35,8 @@ class StateFile(Generic[T]):
         """Return the items, or none if the file does not exist. Raises ValueError."""
         try:
             content = msgspec.json.decode(await asyncio.to_thread(self.path.read_bytes), type=_Content)
+            if content.crc32 != _checksum(content.items):
+                raise ValueError("its checksum is wrong")
             return [msgspec.convert(item, self._kind) for item in content.items]
         except FileNotFoundError:
             return []
@@ -39,7 +47,8 @@ class StateFile(Generic[T]):
         """Write and return the items that are current when earlier writes have ended. Raises OSError."""
         async with self._writing:
             items = current()
-            await asyncio.to_thread(
-                lambda: replace_file(self.path, msgspec.json.encode(_Content(1, items)), 0o600)
-            )
+            await asyncio.to_thread(self._write, items)
             return items
+
+    def _write(self, items: list[T]) -> None:
+        replace_file(self.path, msgspec.json.encode(_Content(1, items, _checksum(items))), 0o600)

@@ -1,4 +1,4 @@
-"""Deny new connections of existing Pods while their policies are unknown.
+"""Deny new connections of existing Pods while their policies or holds are unknown.
 
 An agent can find Pods on a switch without flows, and have neither a complete state on disk nor a controller:
 after upstream Antrea's agent, or with a damaged state. Established connections and kubelet's probes still
@@ -19,10 +19,8 @@ from runtime import log
 
 logger = log.get(__name__)
 
-_OWNER = "unknown-policies"
 
-
-def isolate(programmer: FlowProgrammer, pods: Iterable[PodInterface]) -> None:
+def isolate(programmer: FlowProgrammer, pods: Iterable[PodInterface], unknown: str = "policies") -> None:
     """Declare flows above all policy rules that drop the new connections from and to these Pods."""
     if not (ports := [pod.ofport for pod in pods if pod.ofport > 0]):
         return
@@ -34,7 +32,7 @@ def isolate(programmer: FlowProgrammer, pods: Iterable[PodInterface]) -> None:
         matches[Direction.INGRESS] += [r.TO_NODE_PORT.match(1), r.TO_EXTERNAL.match(1)]
     flow, new = programmer.builder(Category.NETWORK_POLICY).flow, m.ct_state("+new+trk")
     programmer.set_flows(
-        _OWNER,
+        f"unknown-{unknown}",
         [
             flow(*TABLES[direction].entry(programmer.layout), new, match)
             for direction in Direction
@@ -42,14 +40,16 @@ def isolate(programmer: FlowProgrammer, pods: Iterable[PodInterface]) -> None:
         ],
     )
     logger.warning(
-        "Denying new connections of %d Pods until a controller has sent their policies", len(ports)
+        "Denying new connections of %d Pods until a controller has sent their %s", len(ports), unknown
     )
 
 
-async def release(programmer: FlowProgrammer, wait_realized: Callable[[], Awaitable[None]]) -> None:
+async def release(
+    programmer: FlowProgrammer, wait_realized: Callable[[], Awaitable[None]], unknown: str = "policies"
+) -> None:
     """Remove the flows, if there are any, once the policies are realized. Raises ProgrammerError."""
-    if programmer.flows(_OWNER):
+    if programmer.flows(f"unknown-{unknown}"):
         await wait_realized()
-        programmer.remove_owner(_OWNER)
+        programmer.remove_owner(f"unknown-{unknown}")
         await programmer.commit()
-        logger.info("The policies are realized, so Pods are no longer isolated")
+        logger.info("The %s are realized, so Pods are no longer isolated", unknown)
