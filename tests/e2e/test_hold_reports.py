@@ -180,6 +180,7 @@ async def hold_and_release(bed, prober, vault, web):
     assert "antrea-agent on node-1" not in status.stdout
     assert "antrea_agent_held_pods 1.0" in agent_get(lab, "node-1", "/metrics")
     assert "Denied, a hold drops it" in (await antctl(lab, "explain new service/vault:80")).stdout
+    assert "not confirmed recent changes of Pods" in (await antctl(lab, "explain old vault:81")).stdout
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o drawing")
     assert "dropped by a hold" in trace.stdout, trace
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o json")

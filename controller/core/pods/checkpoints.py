@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Sequence, Set
 from typing import Final
 
 from msgspec.structs import replace
 
-from apis.controlplane.holds import MAX_STUCK_NODES, Checkpoint, Position, version_of
+from apis.controlplane.holds import (
+    MAX_STUCK_NODES,
+    Checkpoint,
+    Position,
+    longest_wait,
+    routine_interval,
+    version_of,
+)
 from apis.controlplane.records import GroupDelta
 from apis.kubernetes.core import Node
 from apis.record import Change
@@ -56,6 +64,8 @@ class Checkpoints:
         self.listeners: list[Callable[[Set[str]], None]] = []
         self._listed = False  # the current batch ends a list of Pods
         self._sent: dict[str, Position] = {}
+        self._unexpired = deque[tuple[float, int]]()  # versions, and when Nodes should have them
+        self._overdue = 0  # the last version whose time has passed
         self._deleted_nodes: set[str] = set()
         self.catch_up = ReconcileLoop("checkpoints", self._catch_up, debounce=0.1, at_start=False)
         self.tidy = ReconcileLoop("ended-pods", self._tidy, resync=TIDY_PERIOD)
@@ -76,6 +86,15 @@ class Checkpoints:
         if urgent not in self._frames:
             self._frames[urgent] = replace(self.current, urgent=urgent).frame()
         return self._frames[urgent]
+
+    def is_overdue(self, node: str) -> bool:
+        """Return whether a Node lacks changes of Pods that a healthy agent would have acknowledged."""
+        self._expire()
+        return node in self.progress.acknowledged.values and self.progress.is_late(node, self._overdue)
+
+    def _expire(self) -> None:
+        while self._unexpired and self._unexpired[0][0] <= loop_time():
+            self._overdue = self._unexpired.popleft()[1]
 
     # --- inputs ---
 
@@ -133,6 +152,10 @@ class Checkpoints:
             self._awaited = set()
         if position != previous:
             self.catch_up.trigger()
+            nodes = len(self.pods.addresses.cidrs)
+            delay = nodes / CATCH_UP_RATE + routine_interval(nodes) + longest_wait(nodes)
+            self._unexpired.append((loop_time() + delay, position.version))
+            self._expire()
         for node in batch.nodes:  # its agent may have acknowledged to a faster replica
             self._release_if_disconnected(node)
         for listener in self.listeners:

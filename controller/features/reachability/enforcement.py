@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from apis.controlplane.records import PolicyRecord
 from apiserver.resources import Object
@@ -14,7 +14,12 @@ from controller.core.status.realization import Realization
 
 
 class Enforcement:
-    def __init__(self, stores: Stores, realization: Realization) -> None:
+    """``is_overdue`` returns whether a Node's agent is late in acknowledging changes of Pods."""
+
+    def __init__(
+        self, stores: Stores, realization: Realization, is_overdue: Callable[[str], bool] = lambda _: False
+    ) -> None:
+        self._is_overdue = is_overdue
         self._stores = stores
         self._realization = realization
 
@@ -32,5 +37,7 @@ class Enforcement:
                 failed.append(f"{words.policy(policy)}: {report.message or 'the agent could not realize it'}")
             elif report is None or report.generation != generation:
                 pending.append(f"{words.policy(policy)}: the agent has not reported its present version yet")
+        if not pending and self._is_overdue(node):
+            pending.append("the agent has not confirmed recent changes of Pods: run antctl status")
         state = "Failed" if failed else "Pending" if pending else "InForce"
         return {"node": node, "state": state, **({"messages": failed + pending} if failed or pending else {})}

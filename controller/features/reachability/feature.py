@@ -22,7 +22,9 @@ class Reachability(Feature):
     def serve(self, server: ApiServer) -> None:
         policies = self.controller.find(PolicyProvider)
         assert policies is not None  # it has no gate
-        enforcement = Enforcement(self.controller.stores, policies.realization)
+        enforcement = Enforcement(
+            self.controller.stores, policies.realization, self.controller.checkpoints.is_overdue
+        )
         controller = self.controller
         reviews = Reviews(
             controller.graph,

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from apis.controlplane.holds import AddressQuery, Hold, Ports
 from controller.core.pods import checkpoints, claims, holds, stale
+from runtime.loopclock import loop_time
 from runtime.pace import Pace
 from tests.controller.pods.replica import running
 from tests.support.waiting import eventually
@@ -158,6 +159,21 @@ async def test_no_pod_waits_or_is_held(cause):
             replica.exchange.older_peers.add("peer")
         (decision,) = await replica.decisions(await replica.put("job", "n1", A))
         assert (decision.holds, decision.refusal) == ((), "")
+
+
+async def test_a_node_is_overdue_only_after_the_time_that_a_healthy_agent_needs(replica, monkeypatch):
+    def overdue():
+        return [node for node in ("n1", "n2", "no-agent") if replica.checkpoints.is_overdue(node)]
+
+    now = loop_time()
+    monkeypatch.setattr(checkpoints, "loop_time", lambda: now)
+    await replica.acknowledge("n1", "n2")
+    await replica.put("job", "n1", A)
+    assert overdue() == []
+    now += 3
+    await replica.acknowledge("n1")
+    await replica.put("later", "n1", B)
+    assert overdue() == ["n2"]
 
 
 async def test_a_node_cannot_claim_for_another_nodes_pod(replica):
