@@ -114,9 +114,10 @@ class Churn:
         await self._recover()
         for each in strangers:
             await self._end(each)
-        # The cluster is healthy again once the far Node admits a new client.
+        # The cluster is healthy again once the far Node admits a new client, and its agent acknowledges.
         witness = await self._create(self._home, CLIENT)
         await self._recover()
+        await self._until(partial(self._is_synced, self._far), "the far agent has removed its stale flows")
         await self._relabel()
         await self._end(witness)
         self._outage = Outage(slow=outage.slow)
@@ -236,6 +237,10 @@ class Churn:
         signs = [b"Connected to the controller", *([b"All features are synced"] if HOME in names else [])]
         if names:
             await self._until(lambda: all(each in log.read_bytes()[size:] for each in signs), "it reconnects")
+
+    def _is_synced(self, node):
+        log = (self._lab.directory.node(node).log / "antrea-agent.log").read_bytes()
+        return log.rfind(b"All features are synced") > log.rfind(b"runtime.command: antrea-agent")
 
     # --- waiting ---
 
