@@ -22,9 +22,9 @@ TAINTS = [{"key": TAINT, "effect": "NoSchedule"}, OTHER]
 
 
 async def test_the_taint_stays_until_the_nodes_agent_is_in_the_chain(tmp_path: Path) -> None:
-    async def report(node: str, time: str = "", **states: str) -> None:
+    async def report(node: str, **states: str) -> None:
         conditions = [
-            {"type": name, "status": status, "lastHeartbeatTime": time or now_text()}
+            {"type": name, "status": status, "lastHeartbeatTime": now_text()}
             for name, status in states.items()
         ]
         await eventually(lambda: plane.json(AGENT_INFOS.path(node)), ignoring=API_ERRORS)
@@ -33,7 +33,14 @@ async def test_the_taint_stays_until_the_nodes_agent_is_in_the_chain(tmp_path: P
     async def taints(node: str) -> Any:
         return (await plane.json(NODES.path(node)))["spec"]["taints"]
 
-    waiting = ("silent", "not-chained", "no-switch", "recreated")
+    async def taints_after_heartbeats(node: str, **states: str) -> Any:
+        await report("not-chained", OpenflowConnectionUp="True", CNIPluginReady="False")
+        await report("no-switch", OpenflowConnectionUp="False", CNIPluginReady="True")
+        await report(node, **states)
+        return await taints(node)
+
+    ready = {"OpenflowConnectionUp": "True", "CNIPluginReady": "True"}
+    waiting = ("silent", "not-chained", "no-switch")
     plane = ControlPlane(tmp_path)
     try:
         await plane.start_api()
@@ -42,14 +49,13 @@ async def test_the_taint_stays_until_the_nodes_agent_is_in_the_chain(tmp_path: P
         for name in (*waiting, "ready", "other-runtime"):
             await plane.kube.create(NODES.path(), {"metadata": {"name": name}, "spec": {"taints": TAINTS}})
         await plane.start_controller(removeStartupTaint=True)
-        await report("not-chained", OpenflowConnectionUp="True", CNIPluginReady="False")
-        await report("no-switch", OpenflowConnectionUp="False", CNIPluginReady="True")
-        await report("recreated", "2020-01-01T00:00:00Z", OpenflowConnectionUp="True", CNIPluginReady="True")
+        await eventually(lambda: taints_after_heartbeats("ready", **ready), equals=[OTHER])
 
-        await report("ready", OpenflowConnectionUp="True", CNIPluginReady="True")
-        await eventually(lambda: taints("ready"), equals=[OTHER])
-        await report("other-runtime", OpenflowConnectionUp="True")
-        await eventually(lambda: taints("other-runtime"), equals=[OTHER])
-        assert [await taints(node) for node in waiting] == [TAINTS] * len(waiting)
+        # The taint returns after that agent has stopped. Its last report no longer counts.
+        await plane.kube.patch(NODES.path("ready"), {"spec": {"taints": TAINTS}})
+        await eventually(
+            lambda: taints_after_heartbeats("other-runtime", OpenflowConnectionUp="True"), equals=[OTHER]
+        )
+        assert [await taints(node) for node in (*waiting, "ready")] == [TAINTS] * 4
     finally:
         await plane.end()
