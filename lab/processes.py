@@ -26,13 +26,18 @@ class ProcessInfo:
     command: str
 
 
+def _stat(pid: int, *numbers: int) -> list[int]:
+    """Return fields of the process's stat file, numbered as in proc(5)."""
+    fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
+    return [int(fields[number - 3]) for number in numbers]
+
+
 def start_time(pid: int) -> int:
     """Clock ticks since boot at which the process started; 0 if it is gone."""
     try:
-        text = Path(f"/proc/{pid}/stat").read_text()
+        return _stat(pid, 22)[0]
     except OSError:
         return 0
-    return int(text.rpartition(")")[2].split()[19])
 
 
 def resident_megabytes(pid: int) -> float:
@@ -44,10 +49,22 @@ def resident_megabytes(pid: int) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
+def _environment(pid: int) -> bytes:
+    """Read the process's environment. It appears empty during an exec, so wait up to a second for that."""
+    for _ in range(1000):
+        if environment := Path(f"/proc/{pid}/environ").read_bytes():
+            return environment
+        memory, code, start, end = _stat(pid, 23, 26, 50, 51)
+        if not memory or (code and start == end):  # a zombie, a kernel thread, or loaded without variables
+            break
+        time.sleep(0.001)
+    return b""
+
+
 def carries(pid: int, token: str) -> bool:
     """Whether the process has the lab's token in its environment, and is not a zombie."""
     try:
-        environment = Path(f"/proc/{pid}/environ").read_bytes()
+        environment = _environment(pid)
     except OSError:
         return False
     return f"{TOKEN_VARIABLE}={token}".encode() in environment.split(b"\0")
@@ -60,7 +77,7 @@ def ancestors() -> set[int]:
     while pid > 1 and pid not in found:
         found.add(pid)
         try:
-            pid = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+            pid = _stat(pid, 4)[0]
         except OSError:
             break
     return found

@@ -54,6 +54,16 @@ def test_children_carry_the_token_too(token: str) -> None:
     assert list(processes.of_lab(token)) == []
 
 
+def test_a_process_carries_the_token_while_it_executes_another_program(token: str) -> None:
+    again = 'exec sh -c "$0" "$0"'
+    process = start(token, ["sh", "-c", again, again])
+    try:
+        assert sum(not processes.carries(process.pid, token) for _ in range(5000)) == 0
+    finally:
+        process.kill()
+        process.wait()
+
+
 def test_a_process_that_ends_on_sigterm_gets_its_time(token: str) -> None:
     script = """
 import signal, sys, time
