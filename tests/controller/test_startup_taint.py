@@ -51,7 +51,7 @@ async def test_the_taint_stays_until_the_nodes_agent_is_in_the_chain(tmp_path: P
         await plane.start_controller(removeStartupTaint=True)
         await eventually(lambda: taints_after_heartbeats("ready", **ready), equals=[OTHER])
 
-        # The taint returns after that agent has stopped. Its last report no longer counts.
+        # A report from before the taint does not count, because its agent may have stopped.
         await plane.kube.patch(NODES.path("ready"), {"spec": {"taints": TAINTS}})
         await eventually(
             lambda: taints_after_heartbeats("other-runtime", OpenflowConnectionUp="True"), equals=[OTHER]
