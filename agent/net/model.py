@@ -296,6 +296,7 @@ class PolicyRule:
     asking: frozenset[OFPort] = frozenset()  # FQDN egress rules: Pods whose DNS responses are held
     on_node: bool = False  # applied to the node itself instead of pods; that side of the rule is empty
     staged: bool = False  # counted and logged, never enforced
+    ends_connections: bool = False  # its policy also ends the open connections that it denies
 
     def fail_closed(self) -> PolicyRule | None:
         """Return a deny-only version of this rule, or None if omitting the rule allows no extra traffic."""

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
 from agent.config.limits import NamespaceLimits
@@ -110,6 +110,8 @@ class PolicyController:
         ] = {}  # Egress → (namespace, name) of its pods
         self._egress_callbacks: list[Callable[[], None]] = []
         self._state_callbacks: list[Callable[[], None]] = []
+        # Called with the addresses of peers that may have a new owner, once the rules for it are committed.
+        self.reassignment_listeners: list[Callable[[Collection[IPAddress]], None]] = []
         self.synced = asyncio.Event()  # set once a controller's full state has been received
         self._synced_kinds: set[Kind] = set()
         self._interfaces = interfaces

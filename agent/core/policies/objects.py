@@ -151,6 +151,7 @@ class Rule(msgspec.Struct, frozen=True):
     place: str = ""  # in the spec: ingress[0]
     # Sources in other clusters. They are not part of ``peer``, so that ``id`` stays when they change.
     identities: frozenset[IdentityBlock] = frozenset()
+    ends_connections: bool = False  # its policy also ends the open connections that it denies
 
     @property
     def has_named_ports(self) -> bool:

@@ -192,6 +192,7 @@ def _variant(
         name=rule.name,
         log_label=rule.log_label,
         staged=rule.staged,
+        ends_connections=rule.ends_connections,
     )
 
 
@@ -219,6 +220,7 @@ def _named_variant(
         name=rule.name,
         log_label=rule.log_label,
         staged=rule.staged,
+        ends_connections=rule.ends_connections,
     )
 
 
@@ -239,6 +241,7 @@ def _isolation(rule: Rule, isolated: Addresses) -> PolicyRule:
         name=rule.name,
         log_label=rule.log_label,
         staged=rule.staged,
+        ends_connections=rule.ends_connections,
     )
 
 
