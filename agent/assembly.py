@@ -8,6 +8,9 @@ from agent.config import Settings
 from agent.core.api.server import LocalServer
 from agent.core.api.startup_status import StartupStatus
 from agent.core.connection import ControllerConnection, FixedController, Locator
+from agent.core.conntrack.reconciler import ConntrackReconciler
+from agent.core.conntrack.resets import Resets
+from agent.core.conntrack.userspace import UserspaceTable
 from agent.core.context import Agent
 from agent.core.interfaces import InterfaceStore
 from agent.core.knowncontroller import KnownController
@@ -120,6 +123,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
         policies=policies,
         rules=rules,
         first_start=not (has_run or policies.disk.has_state),
+        conntrack=_conntrack(switch, interfaces),
     )
     supervisor.on_close("the local API", api.close)
     supervisor.start("local-pods", agent.local_pods.run)
@@ -177,6 +181,14 @@ async def _controller(supervisor: Supervisor, settings: Settings, kube: RestClie
     connection = ControllerConnection(locator, lambda: kube.cluster_size())  # which is set later
     supervisor.on_close("the connections to antrea-controller", connection.close)
     return connection
+
+
+def _conntrack(switch: Switch, interfaces: InterfaceStore) -> ConntrackReconciler:
+    programmer, table = switch.programmer, None
+    if programmer.node.userspace_datapath:
+        table = UserspaceTable(programmer.restoration.control, programmer.send)
+    resets = Resets(programmer, switch.packet_ins, interfaces)
+    return ConntrackReconciler(table, resets, programmer.wait_enforced)
 
 
 def _nodes(

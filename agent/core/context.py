@@ -13,6 +13,7 @@ from agent.core.api.handlers import Handler
 from agent.core.api.server import LocalServer
 from agent.core.api.startup_status import StartupStatus
 from agent.core.connection import ControllerConnection
+from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.interfaces import InterfaceStore
 from agent.core.nodepolicies.enforcement import NodePolicies
 from agent.core.nodes.controller import NodeController
@@ -59,6 +60,7 @@ class Agent:
     local_pods: SharedWatch = field(init=False)
     namespaces: SharedWatch = field(init=False)
     own_node: OwnNode | None = None  # None on an ExternalNode
+    conntrack: ConntrackReconciler = field(default_factory=ConntrackReconciler)
 
     def __post_init__(self) -> None:
         self.local_addresses = LocalAddresses(self.host, self.node.gateway_name)

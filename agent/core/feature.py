@@ -142,6 +142,7 @@ class Features:
         for feature in self._made:
             if feature not in self._started_early:
                 feature.start(supervisor)
+        supervisor.start("conntrack", self._agent.conntrack.run)
         supervisor.start("prune", self._prune, OnCrash.REPORT)
 
     async def _prune(self) -> None:
@@ -158,6 +159,7 @@ class Features:
             except ProgrammerError as error:
                 logger.warning("Failed to remove stale flows, retrying: %s", error)
                 await backoff.wait()
+        self._agent.conntrack.note_synced()
         for feature in self._made:
             await feature.after_prune()
         logger.info("All features are synced")

@@ -15,7 +15,8 @@ import msgspec
 from agent.core.cni.chained import ChainedAttacher
 from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.requests import Request
-from agent.net.model import IPAddress, PolicyRule
+from agent.core.conntrack.entries import Entry
+from agent.net.model import IPAddress, PolicyRule, ServiceName
 from apis.antrea import heldpods, pathmtu
 from apiserver.diagnostics.bundles import SupportBundles
 
@@ -72,6 +73,16 @@ class ServiceProxy(ABC):
     @abstractmethod
     async def wait_synced(self) -> None:
         """Wait until the flows of all Services are declared."""
+
+    def service_of(self, entry: Entry) -> tuple[ServiceName | None, bool]:
+        """Return the Service of a load-balanced connection, and whether it has used an external address."""
+        return None, False
+
+
+class PolicyBypass(ABC):
+    @abstractmethod
+    def bypass_rules(self) -> list[PolicyRule]:
+        """Return Allow rules for the traffic that skips all policies."""
 
 
 class SupportBundleProvider:

@@ -12,7 +12,6 @@ import socket
 import struct
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import NamedTuple
 
 from agent.host import netlink_framing as framing
 from agent.host.netlink_framing import NESTED, Attributes, attribute, attributes
@@ -22,6 +21,7 @@ ORIGINAL, REPLY, MARK, ZONE, MARK_MASK = 1, 2, 8, 18, 21
 ADDRESSES, PROTOCOL = 1, 2
 SOURCE, DESTINATION = {4: 1, 6: 3}, {4: 2, 6: 4}
 PROTOCOL_NUMBER, SOURCE_PORT, DESTINATION_PORT = 1, 2, 3
+_ICMP_ID = {1: 4, 58: 7}  # by protocol; the type and the code follow
 
 _CHANGE, _GET, _DELETE = 0x0100, 0x0101, 0x0102  # conntrack message types
 _NETFILTER_HEADER = struct.Struct("=B3x")  # family
@@ -29,7 +29,6 @@ HEADERS = framing.HEADER.size + _NETFILTER_HEADER.size  # before the attributes
 _SEQUENCE = 0x616E7472
 _DONE_LENGTH = 20
 _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
-FEW = 16  # up to this many ports are searched for one by one in the kernel's messages
 _EXCLUSIVE = 0x200  # NLM_F_EXCL
 _BATCH = 100  # requests whose errors fit into a socket's receive buffer
 
@@ -43,32 +42,6 @@ class Operation(enum.Enum):
 
 
 Request = tuple[Operation, int, bytes]  # with the IP version and the entry's attributes
-
-
-class UDPConnection(NamedTuple):
-    """A UDP conntrack entry with its packed address and port before DNAT and after it (``responder``)."""
-
-    entry: Attributes
-    destination: tuple[bytes, int]
-    responder: tuple[bytes, int]
-
-
-def udp_connections(version: int, ports: Collection[int]) -> Iterator[UDPConnection]:
-    """Yield the host's UDP connections to these ports, outside OVS's zones. Blocks. Raises OSError."""
-    udp = attribute(PROTOCOL_NUMBER, bytes((socket.IPPROTO_UDP,)))
-    signs = [attribute(DESTINATION_PORT, port.to_bytes(2)) for port in ports] if len(ports) <= FEW else [udp]
-    for entry in connections(version, signs):
-        protocol, ip, port = _tuple_end(entry[ORIGINAL], DESTINATION[version], DESTINATION_PORT)
-        if ZONE not in entry and protocol == socket.IPPROTO_UDP and port in ports:
-            yield UDPConnection(entry, (ip, port), _tuple_end(entry[REPLY], SOURCE[version], SOURCE_PORT)[1:])
-
-
-def _tuple_end(side: bytes, address: int, port: int) -> tuple[int, bytes, int]:
-    """Return the protocol and one address and port of a tuple; port 0 for protocols without ports."""
-    parts = attributes(side)
-    protocol = attributes(parts[PROTOCOL])
-    number = int.from_bytes(protocol.get(port, b""))
-    return protocol[PROTOCOL_NUMBER][0], attributes(parts[ADDRESSES])[address], number
 
 
 def connections(version: int, signs: Collection[bytes]) -> list[Attributes]:
@@ -105,12 +78,32 @@ def dump(sock: socket.socket, family: int = socket.AF_UNSPEC, without: int = 0) 
             yield data
 
 
-def find(sock: socket.socket, version: int, way: bytes, zone: int) -> Attributes | None:
-    """Return the entry that has the tuple ``way`` in either direction. Does not block. Raises OSError."""
+def encode_tuple(protocol: int, source: bytes, source_port: int, destination: bytes, port: int) -> bytes:
+    """Encode one direction of a connection. For ICMP, the ports are the ID, and the type with the code."""
+    version = 4 if len(source) == 4 else 6
+    addresses = attribute(SOURCE[version], source) + attribute(DESTINATION[version], destination)
+    details = attribute(PROTOCOL_NUMBER, bytes((protocol,)))
+    if first := _ICMP_ID.get(protocol):
+        details += attribute(first, source_port.to_bytes(2))
+        details += attribute(first + 1, bytes((port >> 8,))) + attribute(first + 2, bytes((port & 0xFF,)))
+    else:
+        details += attribute(SOURCE_PORT, source_port.to_bytes(2))
+        details += attribute(DESTINATION_PORT, port.to_bytes(2))
+    return attribute(ADDRESSES | NESTED, addresses) + attribute(PROTOCOL | NESTED, details)
+
+
+def lookup(sock: socket.socket, version: int, way: bytes, zone: int) -> bytes | None:
+    """Like ``find``, but return the raw message."""
     named = attribute(ORIGINAL | NESTED, way) + (attribute(ZONE, zone.to_bytes(2)) if zone else b"")
     sock.send(_message(_GET, framing.REQUEST, _FAMILIES[version], named))
     data = sock.recv(1 << 12)
-    return None if framing.HEADER.unpack_from(data)[1] == framing.ERROR else attributes(data[HEADERS:])
+    return None if framing.HEADER.unpack_from(data)[1] == framing.ERROR else data
+
+
+def find(sock: socket.socket, version: int, way: bytes, zone: int) -> Attributes | None:
+    """Return the entry that has the tuple ``way`` in either direction. Does not block. Raises OSError."""
+    message = lookup(sock, version, way, zone)
+    return None if message is None else attributes(message[HEADERS:])
 
 
 def marking_head(family: int, named: bytes) -> bytes:

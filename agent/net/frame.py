@@ -27,6 +27,11 @@ def checksum(data: bytes) -> int:
     return ~total & 0xFFFF
 
 
+def tcp_header(source_port: int, port: int, *, sequence: int, acknowledged: int, flags: int) -> bytes:
+    """Build a TCP header without options, for ``frame``."""
+    return struct.pack("!HHIIBBHHH", source_port, port, sequence, acknowledged, 5 << 4, flags, 65535, 0, 0)
+
+
 def frame(
     to_mac: bytes,
     from_mac: bytes,

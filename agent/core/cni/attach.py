@@ -1,7 +1,7 @@
 """Attach Pods to br-int and detach them: the steps of CNI ADD, DEL and CHECK.
 
-    ADD:  address → veth → OVS port → interface store → policies realized → addresses claimed → own flows
-    DEL:  link down → interface store → the Pod's own flows → OVS port → veth → address
+    ADD:  address → veth → OVS port → interface store → policies → addresses claimed → own flows → conntrack
+    DEL:  link down → interface store → the Pod's own flows → conntrack → OVS port → veth → address
 
 A Pod has no connectivity without its own flows (Classifier, SpoofGuard, L2Forwarding), so policies apply from
 its first packet. An ofport or address is released only when no flow refers to it.
@@ -20,7 +20,7 @@ from typing import TypeVar
 
 from agent.core.cni.announce import announce
 from agent.core.cni.check import check
-from agent.core.cni.dependencies import CNIDependencies, Committer, PodFlows, PoolIPAM
+from agent.core.cni.dependencies import AddressConnections, CNIDependencies, Committer, PodFlows, PoolIPAM
 from agent.core.cni.detach import Detacher
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, TRY_AGAIN_LATER, CNIError
 from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress
@@ -71,11 +71,12 @@ class PodAttacher:
         pools: PoolIPAM | None = None,
         claims: AddressClaims | None = None,
         wait_enforced: Callable[[], Awaitable[None]] | None = None,
+        connections: AddressConnections | None = None,
     ) -> None:
         self._claims = claims
         self._wait_enforced = wait_enforced
         self._parts = CNIDependencies(
-            node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools
+            node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools, connections
         )
         self._detacher = Detacher(self._parts)
         self._inheritance = InterfaceRecovery(self._parts, self._detacher)
@@ -203,6 +204,9 @@ class PodAttacher:
         interface = replace(interface, ofport=ofport)
         self._parts.interfaces.add(interface)
         await self._admit(request, interface)
+        # Last, because until the Pod has its flows, packets for it create entries that no rule has checked.
+        if self._parts.connections is not None:
+            await self._parts.connections.flush(interface.ips)
 
     async def _admit(self, request: Request, interface: PodInterface) -> None:
         readiness = await self._await_policies(request, interface)

@@ -42,6 +42,16 @@ class PoolIPAM(Protocol):
     async def release(self, container_id: str) -> None: ...
 
 
+class AddressConnections(Protocol):
+    """Corrects the conntrack entries of a Pod's addresses. The methods raise OSError."""
+
+    async def flush(self, ips: Collection[IPAddress]) -> None:
+        """Delete the entries of a new Pod's addresses."""
+
+    async def end(self, ips: Collection[IPAddress]) -> None:
+        """Reset the TCP connections that a detached Pod has left open."""
+
+
 class CNIDependencies(msgspec.Struct, frozen=True):
     node: NodeConfig
     bridge: OVSBridge
@@ -51,6 +61,7 @@ class CNIDependencies(msgspec.Struct, frozen=True):
     connectivity: PodFlows
     programmer: Committer
     pools: PoolIPAM | None = None
+    connections: AddressConnections | None = None
 
     def existing(self, request: Request) -> PodInterface | None:
         """The interface that an earlier ADD made for the request's container and interface name."""

@@ -1,6 +1,6 @@
 """CNI DEL. The order ensures that no flow refers to a port or address that has been released:
 
-    link down → interface store → the Pod's own flows → OVS port → veth → address
+    link down → interface store → the Pod's own flows → conntrack → OVS port → veth → address
 
 The link goes down first, because the datapath's cache outlives the flows: a cached flow could admit the Pod's
 packet to tables that no longer have its rules.
@@ -14,13 +14,16 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from agent.core.cni.dependencies import CNIDependencies
+from agent.core.cni.dependencies import CNIDependencies, listed
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, CNIError
 from agent.core.cni.naming import suffix
 from agent.core.cni.requests import Request
 from agent.host import veth
-from agent.net.model import PodInterface
+from agent.net.model import IPAddress, PodInterface
+from runtime import log
 from runtime.pace import paced
+
+logger = log.get(__name__)
 
 
 class Detacher:
@@ -36,6 +39,8 @@ class Detacher:
         await self.release(request.container_id, request.ifname)
 
     async def remove(self, container_id: str, names: list[str]) -> None:
+        known = (self._parts.interfaces.get(name) or self.stale.get(name) for name in names)
+        ips = [ip for interface in known if interface is not None for ip in interface.ips]
         try:
             for name in names:
                 await self._parts.netlink.run(partial(veth.set_state, host_name=name, state="down"))
@@ -43,6 +48,7 @@ class Detacher:
                 self._parts.connectivity.uninstall_pod(name)
             # Commit even if there are no names: an earlier attempt may have stopped here.
             await self._parts.programmer.commit()
+            await self._end_connections([ip for ip in ips if self._parts.interfaces.by_ip(ip) is None])
             for name in names:
                 await self._parts.bridge.delete_port(name)
                 if not self._parts.node.traffic_mode.chained:
@@ -54,6 +60,13 @@ class Detacher:
             raise CNIError(
                 CONFIG_INTERFACE_FAILURE, f"The container {container_id} cannot be detached: {error}"
             ) from error
+
+    async def _end_connections(self, ips: list[IPAddress]) -> None:
+        try:
+            if self._parts.connections is not None:
+                await self._parts.connections.end(ips)
+        except OSError as error:  # the next ADD with these addresses deletes the entries
+            logger.warning("Failed to reset the connections of %s, so peers may hang: %s", listed(ips), error)
 
     async def release(self, container_id: str, ifname: str) -> None:
         try:

@@ -54,6 +54,7 @@ class Category(enum.IntEnum):
     DENIED = 7  # not in upstream
     GATEWAY_PROBE = 8  # not in upstream
     DNS_COPY = 9  # not in upstream
+    RESET = 10  # not in upstream
 
 
 BACKGROUND = frozenset((Category.DNS_COPY,))  # handled only while no DNS response waits in the queue

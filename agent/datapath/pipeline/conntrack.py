@@ -19,7 +19,7 @@ from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec import messages
 from agent.datapath.pipeline.registers import SNAT_ZONE, ZONE
-from agent.net.frame import frame
+from agent.net.frame import frame, tcp_header
 
 _LINE = re.compile(
     r"^(?P<protocol>tcp|udp),"
@@ -125,9 +125,7 @@ def packet(connection: Connection) -> bytes:
     """
     if connection.protocol == "tcp":
         number = f.PROTO_TCP
-        segment = struct.pack(
-            "!HHIIBBHHH", connection.sport, connection.dport, 1, 1, 5 << 4, 0x10, 65535, 0, 0
-        )
+        segment = tcp_header(connection.sport, connection.dport, sequence=1, acknowledged=1, flags=0x10)
     else:
         number = f.PROTO_UDP
         segment = struct.pack("!HHHH", connection.sport, connection.dport, 8, 0)

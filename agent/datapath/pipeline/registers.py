@@ -141,6 +141,7 @@ TO_LOCAL_POD = _reg(10, 31, 31)  # from another cluster, for a Pod of this gatew
 ZERO = 11
 
 CONN_SOURCE = Bits(f.CT_MARK, 0, 3)
+ENDED_MARK = Bits(f.CT_MARK, 3, 3)  # no source has this bit; see agent.core.conntrack
 SERVICE_MARK = Bits(f.CT_MARK, 4, 4)
 SNAT_MARK = Bits(f.CT_MARK, 5, 5)
 HAIRPIN_MARK = Bits(f.CT_MARK, 6, 6)

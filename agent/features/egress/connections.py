@@ -1,28 +1,83 @@
-"""Flush stale conntrack entries when an Egress IP returns to this Node.
+"""Define which of the host's conntrack entries agree with the Egresses (see agent/core/conntrack/README.md).
 
-The connections continued on another Node, so the kernel would treat their packets as invalid and skip SNAT.
-After a flush, conntrack picks them up midstream with the same port, and they survive the move.
+This check finds the connections that have an Egress IP and should not. Those that need another one are found
+by rules in ``snat``. The entries of an IP that has only moved to another Node stay, for the handover.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import functools
+from collections.abc import Callable, Collection, Iterable, Sequence
 
-from agent.host import conntrack
-from agent.host.netlink_framing import attribute
+from agent.core.conntrack.entries import HOST_ZONE, Correction, Entry, Judge
+from agent.core.conntrack.reconciler import ConntrackReconciler, Pending
+from agent.core.interfaces import InterfaceStore
+from agent.features.egress.usage import Usage
 from agent.net.model import IPAddress
+from agent.net.packet import address
 
 
-def flush_snat_connections(ips: Collection[IPAddress]) -> int:
-    """Delete the conntrack entries SNATed to ``ips`` and return their count. Blocks. Raises OSError."""
-    forgotten = 0
-    for version, kind in conntrack.DESTINATION.items():
-        signs = [attribute(kind, ip.packed) for ip in ips if ip.version == version]
-        if signs:
-            found = [
-                one
-                for one in conntrack.connections(version, signs)
-                if any(sign in one.get(conntrack.REPLY, b"") for sign in signs)
-            ]
-            forgotten += conntrack.forget(version, found)
-    return forgotten
+class EgressConnections:
+    """A conntrack check. ``usages`` returns the decisions whose flows OVS may have, newest first."""
+
+    def __init__(
+        self,
+        reconciler: ConntrackReconciler,
+        interfaces: InterfaceStore,
+        usages: Callable[[], Sequence[Usage]],
+    ) -> None:
+        self._interfaces = interfaces
+        self._usages = usages
+        self._host_ips: set[bytes] = set()
+        self._applied: object = None
+        self._ips: set[bytes] = set()
+        # A deleted Egress leaves no trace, and an address of the host may also be used for masquerading.
+        self._changed = Pending[bytes](reconciler)
+        reconciler.checks.append(self)
+
+    def applied(self, usage: Usage, leaving: Iterable[IPAddress], host_ips: Iterable[IPAddress]) -> None:
+        """Record a finished pass. It has removed the source NAT rules of ``leaving``."""
+        self._host_ips = {ip.packed for ip in host_ips}
+        before, self._ips = self._ips, {local.ip.packed for local in usage.decision.ips}
+        self._changed.add(ip.packed for ip in leaving)
+        if self._applied != (applied := (usage.decision.pods, usage.decision.ips, usage.excepted)):
+            self._applied = applied
+            self._changed.add(before | self._ips)
+
+    def judge(self) -> Judge | None:
+        usages, changed = list(self._usages()), self._changed.current()
+        if not (self._ips or changed):
+            return None
+        existing = {ip.packed for usage in usages for each in usage.egresses.values() if (ip := each.ip)}
+        pods = {ip.packed: pod.key for pod in self._interfaces for ip in pod.ips}
+
+        @functools.cache
+        def expected(source: bytes, destination: bytes) -> list[Collection[bytes]]:
+            ip = address(destination)[0]
+            return [usage.addresses((pods[source], ip.version), ip) for usage in usages]
+
+        def judge(entry: Entry) -> Correction | None:
+            used = entry.reply_to
+            if entry.zone != HOST_ZONE or entry.responder != entry.destination:
+                return None
+            if used == entry.source or not (used in existing or used in changed):
+                return None
+            if used in self._host_ips and (entry.is_stream or used not in changed):
+                return None
+            if entry.source not in pods:
+                return None if used in existing or used in self._host_ips else Correction.DELETE
+            if any(used in ips for ips in expected(entry.source, entry.destination)):
+                return None
+            return Correction.END if entry.is_open_tcp else Correction.DELETE
+
+        return judge
+
+
+async def flush_returning(reconciler: ConntrackReconciler, ips: Collection[IPAddress]) -> None:
+    """Delete the entries from an earlier time at which this Node had these IPs. Raises OSError.
+
+    The connections continued on another Node, so the kernel would treat their packets as invalid and skip
+    SNAT. After the flush, conntrack picks them up midstream with the same port, and they survive the move.
+    """
+    packed = {ip.packed for ip in ips}
+    await reconciler.correct(packed, lambda entry: Correction.DELETE if entry.reply_to in packed else None)

@@ -26,6 +26,7 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.providers import LocalEgressIPs, UsedEgress
 from agent.datapath.ovs.database import DatabaseError
 from agent.datapath.pipeline.results import ProgrammerError
+from agent.features.egress.connections import EgressConnections
 from agent.features.egress.decision import Decision, decide
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import Egress, by_address, claims_of
@@ -103,6 +104,7 @@ class EgressController:
         self._placed: tuple[Any, Mapping[str, Placement]] | None = None  # cached inputs and result
         self._done = Decision()
         self._usages = [Usage(node)]  # newest first: during a pass, OVS can have the flows of two decisions
+        self._connections = EgressConnections(datapath.conntrack, interfaces, lambda: self._usages)
         self._numbered: dict[int, UsedEgress] = {}  # includes released numbers, which connections still have
         # IPs that may be assigned. Differs from ``_done`` after an interrupted pass.
         self._linked: dict[IPAddress, Subnet | None] = {}
@@ -359,6 +361,8 @@ class EgressController:
             self.wake()  # a failed Egress may be able to use a freed mark
         self._done, self.host_ips = decision, host_ips
         del self._usages[1:]
+        own = datapath.addresses.local - decision.links.keys() - done.links.keys()
+        self._connections.applied(usage, [local.ip for local in leaving], own)
         handover = self._handover
         handover.applied(decision.links)
         local = {name: ip for name, egress in decision.here.items() if (ip := egress.ip)}

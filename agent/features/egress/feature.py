@@ -137,14 +137,14 @@ def _datapath(
     flows.install_static(value.egress.exceptions)
     random = value.egress.snat_fully_random_ports
     random = value.snat_fully_random_ports if random is None else random
-    source_nat = SourceNAT(node, crossing, netlink, fully_random=random)
+    source_nat = SourceNAT(node, crossing, netlink, fully_random=random, conntrack=agent.conntrack)
     source_nat.again = concern.notify
     source_nat.has_imported = lambda ip: handover.has_imported(ip) or is_host_ip(ip)
     source_nat.guard_chains = handover.guard_chains
-    agent.supervisor.start("egress-rebind", source_nat.rebinding.run)
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
-    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, _carry(agent, flows))
+    carry = _carry(agent, flows)
+    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack)
 
 
 def _carry(agent: Agent, flows: EgressFlows) -> Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None:

@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.features.egress.inputs import Egress
 from agent.features.egress.model import LocalIP, PodEgress, Subnet
 from agent.features.egress.placement import Placement
@@ -135,3 +136,4 @@ class Datapath(msgspec.Struct, frozen=True):
     tunnel_ends: TunnelEnds | None = None
     carry: Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None = None
     """With encryption: receives the Node of each remote Egress IP before traffic is sent to it."""
+    conntrack: ConntrackReconciler = msgspec.field(default_factory=ConntrackReconciler)

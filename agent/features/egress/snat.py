@@ -4,20 +4,20 @@ A dedicated nftables table runs before the Node's masquerading, even with noSNAT
 packets, because host processes may use marks of their own. Packets with an unknown mark are dropped, so that
 they never leave with the Node IP.
 
-NAT rules see only a connection's first packet, so an open connection would keep a former source address. For
-IPs with ``rebind``, a rule drops its packets and marks its conntrack entry, which the agent then deletes.
+NAT rules see only a connection's first packet, and this Node does not know when a remote Pod changes its
+Egress. So rules drop the packets whose entry has the wrong source address, and mark the entry for the
+conntrack reconciler. A TCP or SCTP connection keeps an address that is no Egress IP, except with ``rebind``.
 """
 
 from __future__ import annotations
 
-import asyncio
 import ipaddress
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 
+from agent.core.conntrack.reconciler import OUTDATED, ConntrackReconciler
 from agent.features.egress import replies
-from agent.features.egress.connections import flush_snat_connections
+from agent.features.egress.connections import flush_returning
 from agent.features.egress.model import LocalIP
-from agent.host import conntrack
 from agent.host.localsources import local_senders
 from agent.host.mac_mark import MASK, MACMark
 from agent.host.netlink import Netlink
@@ -25,14 +25,11 @@ from agent.host.nft import Table
 from agent.net.model import IPAddress, NodeConfig
 from agent.net.tunnels import source_nat
 from runtime import log
-from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
 
 TABLE = "inet antrea-egress"
 HANDOVER_TABLE = "inet antrea-egress-handover"  # see ``handover.guard``
-OUTDATED = 0x0E61_000F  # a conntrack mark that OVS never sets, because no CONN_SOURCE is 15
-REBIND_INTERVAL = 2.0  # seconds
 PAUSES = (0.2, 0.5, 1.0, 2.0, 4.0)
 """Seconds between attempts to flush an IP's stale connections. A later flush would mostly hit new ones."""
 
@@ -41,20 +38,23 @@ class SourceNAT:
     """Maintains the Egress SNAT table. ``fully_random`` randomizes source ports (snatFullyRandomPorts)."""
 
     def __init__(
-        self, node: NodeConfig, crossing: MACMark, netlink: Netlink, *, fully_random: bool = False
+        self,
+        node: NodeConfig,
+        crossing: MACMark,
+        netlink: Netlink,
+        *,
+        fully_random: bool = False,
+        conntrack: ConntrackReconciler | None = None,
     ) -> None:
         self._node = node
         self._crossing = crossing
         self._fully_random = fully_random
-        self._netlink = netlink
+        self._conntrack = conntrack or ConntrackReconciler()
         self.table = Table(TABLE)
         self._present: frozenset[IPAddress] | None = None  # not known before the first time
         self._unforgotten: frozenset[IPAddress] = frozenset()  # IPs that still need a conntrack flush
         self._pauses = iter(PAUSES)
-        self._rebinds = False
-        self.rebinding = ReconcileLoop(
-            "egress-rebind", self._delete_outdated, expected=(OSError,), at_start=False
-        )
+        self.rebinding = self._conntrack.outdated_loop
         self.again: Callable[[float], None] = lambda pause: None
         """A callback that schedules another ``apply`` after the given number of seconds."""
         self.has_imported: Callable[[IPAddress], bool] = lambda ip: False
@@ -68,9 +68,7 @@ class SourceNAT:
         """
         present = frozenset(local.ip for local in ips)
         await self.table.replace(self.chains(ips) + self.guard_chains(present))
-        self._rebinds = any(local.rebind for local in ips)
-        if self._rebinds:
-            self.rebinding.trigger()
+        self._conntrack.expect_outdated(bool(ips))
         if self._present is not None and (new := present - self._present):
             self._unforgotten, self._pauses = self._unforgotten | new, iter(PAUSES)
         self._present = present
@@ -78,13 +76,9 @@ class SourceNAT:
         if self._unforgotten:
             await self._forget(self._unforgotten)
 
-    async def _delete_outdated(self) -> float | None:
-        await asyncio.to_thread(conntrack.forget_marked, OUTDATED)
-        return REBIND_INTERVAL if self._rebinds else None
-
     async def _forget(self, ips: Collection[IPAddress]) -> None:
         try:
-            count = await self._netlink.run(lambda _: flush_snat_connections(ips))
+            await flush_returning(self._conntrack, ips)
         except (OSError, TimeoutError) as error:
             logger.warning(
                 "Failed to flush conntrack for %s; connections may hang: %s", ", ".join(map(str, ips)), error
@@ -92,10 +86,15 @@ class SourceNAT:
             if (pause := next(self._pauses, None)) is not None:
                 self.again(pause)
                 return
-        else:
-            if count:
-                logger.info("Flushed %d stale conntrack entries of returning Egress IPs", count)
         self._unforgotten = frozenset()
+
+    def _outdated_matches(self, ips: Collection[tuple[LocalIP, str]]) -> Iterator[str]:
+        for local, family in ips:
+            protocols = "" if local.rebind else " meta l4proto != { tcp, sctp }"
+            yield f"{self._crossing.nft_match(local.mark)}{protocols} ct reply {family} daddr != {local.ip}"
+            if len(ips) > 1 and local.ip not in self._node.transport_ips:  # which masquerading uses too
+                other_mark = f"meta mark and {MASK:#x} != {{ 0, {local.mark:#x} }}"
+                yield f"{other_mark} ct reply {family} daddr {local.ip}"
 
     def chains(self, ips: Collection[LocalIP]) -> str:
         gateway = self._node.gateway_name
@@ -122,10 +121,8 @@ class SourceNAT:
             f"    meta mark and {MASK:#x} != {{ {', '.join(hex(mark) for mark in known)} }} drop",
         ]
         lines += [
-            f"    {self._crossing.nft_match(local.mark)} ct status confirmed ct direction original "
-            f"ct reply {family} daddr != {local.ip} ct mark set {OUTDATED:#x} drop"
-            for local, family in families
-            if local.rebind
+            f"    {match} ct status confirmed ct direction original ct mark set {OUTDATED:#x} drop"
+            for match in self._outdated_matches(families)
         ]
         # If a subnet's policy routes (``EgressRoutes``) are missing, drop its packets rather than use the
         # Node's default gateway.

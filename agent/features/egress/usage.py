@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import ip_network
@@ -33,6 +33,19 @@ class Usage:
         if not name or (destination and self._is_excepted(destination)):
             return None
         return self.describe(self._defaults.get((name, way[1]), "")) or UsedEgress(name, "", "")
+
+    def addresses(self, way: Way, destination: IPAddress) -> Collection[bytes]:
+        """Return the packed Egress IPs that a local Pod's connection may have."""
+        name = lookup(self.decision.tables.get(way, {}), destination)
+        return self._addresses.get(name, ()) if name and not self._is_excepted(destination) else ()
+
+    @cached_property
+    def _addresses(self) -> dict[str, set[bytes]]:
+        found: dict[str, set[bytes]] = {}
+        for egress in self.egresses.values():
+            if ip := egress.ip:
+                found.setdefault(egress.name, set()).add(ip.packed)
+        return found
 
     def of_mark(self, mark: int) -> UsedEgress | None:
         ips = {local.ip for local in self.decision.ips if local.mark == mark}

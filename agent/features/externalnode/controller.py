@@ -16,7 +16,7 @@ from agent.datapath.pipeline.registers import VIRTUAL_MAC
 from agent.features.externalnode import devices
 from agent.features.externalnode.control_plane_bypass import ControlPlaneBypass
 from agent.features.externalnode.devices import HOST, Device
-from agent.features.externalnode.flows import flows
+from agent.features.externalnode.flows import as_policy_rule, flows
 from agent.features.externalnode.redirect import Redirect
 from agent.host.nft import NftError
 from agent.net.model import PodInterface
@@ -65,6 +65,7 @@ class ExternalNodeController:
         programmer = agent.switch.programmer
         build = programmer.builder(Category.EXTERNAL_NODE_CONNECTIVITY)
         programmer.set_flows("external-node", flows(build, self._config.policy_bypass_rules))
+        self.bypass_rules = [as_policy_rule(*each) for each in enumerate(self._config.policy_bypass_rules)]
 
     async def restore(self) -> None:
         try:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.providers import PolicyBypass
+from agent.net.model import PolicyRule
 from runtime.tasks import Supervisor
 
 
-class ExternalNode(Feature):
+class ExternalNode(Feature, PolicyBypass):
     gates = ("ExternalNode",)
     on_external_nodes = True
 
@@ -21,6 +23,9 @@ class ExternalNode(Feature):
 
         super().__init__(agent)
         self._controller = ExternalNodeController(agent)
+
+    def bypass_rules(self) -> list[PolicyRule]:
+        return self._controller.bypass_rules
 
     async def restore(self) -> None:
         await self._controller.restore()

@@ -14,7 +14,7 @@ from agent.features.flowexport.history import Rules
 from agent.features.flowexport.shards import Sharded
 from runtime.pace import Pace
 
-_ALLOWED, _SNAT, _SOURCE = r.ALLOWED_MARK.mask, r.SNAT_MARK.mask, r.CONN_SOURCE.mask
+_ALLOWED, _SNAT, _SOURCE = r.ALLOWED_MARK.mask, r.SNAT_MARK.mask, r.CONN_SOURCE.mask & ~r.ENDED_MARK.mask
 
 
 class Tracker:

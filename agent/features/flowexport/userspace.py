@@ -1,19 +1,15 @@
-"""Polls the conntrack table of the userspace datapath, which vswitchd gives as text:
-
-tcp,orig=(src=A,dst=B,sport=1,dport=2),reply=(…),zone=65520,mark=3,labels=0x2,protoinfo=(state=ESTABLISHED)
-"""
+"""Poll the conntrack table of the userspace datapath."""
 
 from __future__ import annotations
 
 import functools
 import re
-import socket
 import time
 from collections.abc import Callable
 from contextlib import aclosing
 from pathlib import Path
 
-from agent.datapath.pipeline import unixctl
+from agent.datapath.pipeline import conntrack_dump, unixctl
 from agent.datapath.pipeline.registers import SNAT_ZONE, ZONE
 from agent.features.flowexport import metrics
 from agent.features.flowexport.connection import Connection, Way
@@ -22,11 +18,7 @@ from agent.features.flowexport.shards import SHARDS, Sharded
 from agent.features.flowexport.tracker import Tracker
 from runtime.pace import Pace
 
-_WAY = rb"\(src=([^,]+),dst=([^,]+),(?:sport|id=\d+,type)=(\d+),(?:dport|code)=(\d+)\)"
-_WAYS = re.compile(rb"(\w+),orig=" + _WAY + rb",reply=" + _WAY)
-_REST = re.compile(rb"\d+(?:,mark=(\d+))?(?:,labels=(\w+))?(?:,protoinfo=\(state=(\w+))?")
 _OURS, _SNAT = (tuple(b"%d" % zone for zone in zones.values()) for zones in (ZONE, SNAT_ZONE))
-_PROTOCOLS = {b"icmp": 1, b"igmp": 2, b"tcp": 6, b"udp": 17, b"dccp": 33, b"icmpv6": 58, b"udplite": 136}
 # vswitchd names the state of the end that is further behind.
 _STATES = {"CLOSED": "CLOSE", "CLOSING": "LAST_ACK", "FIN_WAIT_1": "FIN_WAIT", "FIN_WAIT_2": "TIME_WAIT"}
 
@@ -113,24 +105,17 @@ class UserspaceConntrack:
 
 
 def _ways(text: bytes) -> tuple[Way, Way] | None:
-    if (found := _WAYS.match(text)) is None:
+    if (found := conntrack_dump.TUPLES.match(text)) is None:
         return None
-    protocol = int(found[1]) if found[1].isdigit() else _PROTOCOLS.get(found[1], 0)
+    protocol, packed = conntrack_dump.protocol(found[1]), conntrack_dump.packed
     return (
-        (protocol, _packed(found[2]), int(found[4]), _packed(found[3]), int(found[5])),
-        (protocol, _packed(found[6]), int(found[8]), _packed(found[7]), int(found[9])),
+        (protocol, packed(found[2]), int(found[5]), packed(found[3]), int(found[6])),
+        (protocol, packed(found[7]), int(found[10]), packed(found[8]), int(found[11])),
     )
-
-
-@functools.lru_cache(4096)
-def _packed(address: bytes) -> bytes:
-    return socket.inet_pton(socket.AF_INET6 if b":" in address else socket.AF_INET, address.decode())
 
 
 @functools.lru_cache(4096)
 def _details(rest: bytes) -> tuple[bytes, int, int, str]:
     """Parse the end of a dump line. Return the interned bytes, the mark, the label and the TCP state."""
-    found = _REST.match(rest)
-    assert found is not None
-    state = (found[3] or b"").decode()
-    return rest, int(found[1] or 0), int(found[2] or b"0", 16), _STATES.get(state, state)
+    _, mark, label, state = conntrack_dump.details(rest)
+    return rest, mark, label, _STATES.get(state, state)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from agent.config import Settings
 from agent.config.limits import SHARED_RESOURCES
+from agent.core.conntrack.entries import Entry
+from agent.core.conntrack.policies import DeniedConnections
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.nodepolicies.departure import Departure
@@ -14,8 +16,10 @@ from agent.core.packets.podnames import PodNames
 from agent.core.policies import isolation
 from agent.core.policies.fallback import SUFFIX
 from agent.core.policies.wire import rule_of
+from agent.core.providers import PolicyBypass, ServiceProxy
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
 from agent.features.networkpolicy.metrics import AgentCollector
+from agent.net.model import ServiceName
 from runtime import log
 from runtime.tasks import Supervisor
 
@@ -62,6 +66,7 @@ class NetworkPolicies(Feature):
             self._names.get,
             meters.general_meters,
         )
+        self._end_denied_connections()
         self.metric_collectors = [
             AgentCollector(agent.interfaces, agent.policies, agent.switch.programmer, self._packets)
         ]
@@ -81,6 +86,27 @@ class NetworkPolicies(Feature):
             lambda: None if agent.policies.connected else "the controller is not connected",
             live=False,
         )
+
+    def _end_denied_connections(self) -> None:
+        agent, addresses = self.agent, self.agent.local_addresses
+
+        def service_of(entry: Entry) -> tuple[ServiceName | None, bool]:
+            proxy = agent.find(ServiceProxy)
+            return proxy.service_of(entry) if proxy else (None, False)
+
+        denied = DeniedConnections(
+            agent.conntrack,
+            agent.node,
+            agent.interfaces,
+            self._policies.reconciler.whole.is_set,
+            lambda: addresses.assigned,
+            service_of,
+        )
+        for rule in (rule for bypass in agent.every(PolicyBypass) for rule in bypass.bypass_rules()):
+            denied.note_rule(rule.id, rule, None)
+        self._switch.policies.rule_listeners.append(denied.note_rule)
+        self._switch.programmer.before_sending(denied.publish)
+        self._policies.reassignment_listeners.append(denied.note_reassigned)
 
     def _has_stale_rules(self) -> bool:
         return bool(self._switch.programmer.unclaimed_conjunctions()) or self.agent.rules.has_outdated_peers

@@ -16,6 +16,7 @@ from agent.datapath.pipeline.packet_in_flows import (
     DNS_COPY_METER,
     DNS_METER,
     POLICY_METER,
+    RESET_METER,
     STAGED_METER,
     TRACEFLOW_METER,
 )
@@ -28,6 +29,7 @@ METER_NAMES = {
     TRACEFLOW_METER: "PacketInMeterTraceflow",
     STAGED_METER: "PacketInMeterStagedPolicy",
     DENIED_METER: "PacketInMeterFlowExporter",
+    RESET_METER: "PacketInMeterConnectionReset",
     DNS_METER: "PacketInMeterDNSInterception",
     DNS_COPY_METER: "PacketInMeterDomainNames",
 }

@@ -66,7 +66,7 @@ class NodePortLocal(Feature, NodePortProvider):
             self.agent.nodes,
             table,
             announcer,
-            ConntrackCleaner(ports),
+            ConntrackCleaner(ports, self.agent.conntrack),
         )
         watch.follow(HostSubscription(controller.wake, tables=(table,)))
         own.start("watch", watch.start)

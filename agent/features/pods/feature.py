@@ -15,6 +15,7 @@ from agent.core.cni.pods import LocalPod, list_local_pods
 from agent.core.cni.runtimecheck import RuntimeCheck
 from agent.core.cni.secondary import SecondaryInterfaces
 from agent.core.cni.server import CNIServer
+from agent.core.conntrack.pods import PodConnections
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies import isolation
@@ -89,6 +90,7 @@ class Pods(Feature, CNIProvider, HoldProvider):
             disable_tx_checksum_offload=value.disable_tx_checksum_offload,
             claims=self._claims,
             wait_enforced=agent.switch.programmer.wait_enforced,
+            connections=PodConnections(agent.conntrack),
         )
         self.chained = self._attacher if isinstance(self._attacher, ChainedAttacher) else None
         self._server = CNIServer(

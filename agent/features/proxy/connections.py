@@ -1,72 +1,64 @@
-"""Flush UDP conntrack entries whose Service endpoint is gone, so that the next packet is balanced again.
+"""Define which conntrack entries agree with the current Services (see agent/core/conntrack/README.md).
 
-Unlike with TCP, a client that keeps sending would keep a dead entry alive forever. Entries are compared with
-the current endpoints, so changes made while the agent was down are covered too.
-
-One scan is not enough. OVS acknowledges a commit before it has revalidated the datapath's cached flows, and
-until then those flows create new entries for the removed endpoint.
+A TCP or SCTP connection continues while its endpoint may be alive, even if the Service has dropped it. Other
+entries are deleted as soon as a new packet would take another way, because a client that keeps sending keeps
+its entry forever.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Any, NamedTuple, Protocol
+import functools
+from collections.abc import Callable, Collection, Iterable
+from typing import NamedTuple
 
-from agent.features.proxy.model import BalancedPort, Changes, PortKey
-from agent.net.model import IPAddress
-from runtime import log
-from runtime.backoff import Backoff
-from runtime.workqueue import WorkQueue
+from agent.core.conntrack.entries import BRIDGE_ZONES, HOST_ZONE, Correction, Entry, Judge
+from agent.core.conntrack.reconciler import ConntrackReconciler, Pending
+from agent.core.services.slices import Slice, SliceEndpoint, endpoints_of
+from agent.datapath.pipeline import registers as r
+from agent.features.proxy.load_balancer_flows import PROTOCOLS
+from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
+from agent.net.model import IPAddress, ServiceName
+from agent.net.protocols import PROTO_UDP
+from agent.net.wellknown import VIRTUAL_NODE_IP
 
-logger = log.get(__name__)
+Address = tuple[int, bytes | int, int]  # protocol, IP and port; a NodePort has its IP version for the IP
 
-Place = tuple[IPAddress, int]  # address and port
-
-# Seconds before each further scan. Revalidation usually takes milliseconds, but seconds on a busy Node.
-RESCAN_DELAYS = (0.5, 5.0)
-
-
-class Connection(NamedTuple):
-    """A conntrack entry's Service address and endpoint. ``handle`` is private to the tracker."""
-
-    destination: Place
-    endpoint: Place
-    handle: Any
+_SERVICE = r.SERVICE_MARK.mask
+_VIRTUAL = frozenset(ip.packed for ip in VIRTUAL_NODE_IP.values())
 
 
-class Tracker(Protocol):
-    """Lists and deletes conntrack entries; ``trackers`` has one per datapath. Methods raise OSError."""
-
-    async def balanced(self, version: int) -> Sequence[Connection]:
-        """All UDP connections to Services of an IP version."""
-
-    async def forget(self, version: int, connections: Collection[Connection]) -> None: ...
+class _Listener(NamedTuple):
+    key: PortKey
+    port: BalancedPort
+    frontend: Frontend
 
 
-class _Port(NamedTuple):
-    frontends: frozenset[tuple[IPAddress | None, int]]  # None: any address of the node
-    endpoints: frozenset[Place]
+class ServiceConnections:
+    """A conntrack check.
 
+    ``slices`` returns the EndpointSlices of a Service, and ``node_addresses`` the IPs at which this Node
+    serves NodePorts. Without ``of_ended_services``, the UDP entries of a deleted frontend stay.
+    """
 
-class StaleConnections:
-    """Flushes stale UDP conntrack entries of Services. Start it with ``run``."""
-
-    def __init__(self, tracker: Tracker, *, of_ended_services: bool = True) -> None:
-        """Create the cleaner. With ``of_ended_services``, it also flushes the entries of deleted frontends.
-
-        The feature gate CleanupStaleUDPSvcConntrack sets that option.
-        """
-        self._tracker = tracker
+    def __init__(
+        self,
+        reconciler: ConntrackReconciler,
+        slices: Callable[[str], Collection[Slice]] = lambda _: (),
+        node_addresses: Callable[[], Iterable[IPAddress]] = tuple,
+        gateway_ips: Iterable[IPAddress] = (),
+        *,
+        of_ended_services: bool = True,
+    ) -> None:
+        self._request = reconciler.request
+        self._slices = slices
+        self._node_addresses = node_addresses
+        self._gateways = {ip.packed for ip in gateway_ips}
         self._of_ended_services = of_ended_services
-        self._ports: dict[PortKey, _Port] = {}  # how packets may have been balanced since the last ``apply``
-        self._delays: dict[int, Iterator[float]] = {}  # before the remaining scans, by IP version
-        self._queue = WorkQueue(
-            self._flush,
-            name="service-conntrack",
-            expected=(OSError,),
-            workers=1,
-            patience=lambda: Backoff(0.5, 30),
-        )
+        self._known = False  # until the first ``apply``, every entry would look invalid
+        self._ports: dict[PortKey, list[BalancedPort]] = {}  # each version that OVS may have
+        self._listeners: dict[Address, list[_Listener]] = {}
+        self._failed = Pending[tuple[str, bytes]](reconciler)  # endpoints that left a Service while down
+        reconciler.checks.append(self)
 
     def expect(self, changes: Changes) -> None:
         """Record changes about to be committed. Until ``apply``, both old and new endpoints are valid.
@@ -74,61 +66,127 @@ class StaleConnections:
         Calls accumulate, because the flows of a failed commit are installed by any later one.
         """
         for key, port in changes.items():
-            if port is not None and port.protocol == "UDP":
-                coming = _port(port)
-                if (before := self._ports.get(key)) is not None:
-                    coming = _Port(before.frontends | coming.frontends, before.endpoints | coming.endpoints)
-                self._ports[key] = coming
+            if port is not None:
+                self._add(key, port)
 
     def apply(self, changes: Changes) -> None:
-        """Record committed changes, and schedule a flush if a UDP frontend or endpoint was removed."""
-        if not self._delays:  # the first call
-            self.schedule_flush()
+        """Record committed changes, and request a scan unless they only add endpoints."""
+        narrower = not self._known
         for key, port in changes.items():
-            before, now = self._ports.pop(key, None), None
-            if port and port.protocol == "UDP":
-                now = self._ports[key] = _port(port)
-            if before is not None and (
-                now is None or before.frontends - now.frontends or before.endpoints - now.endpoints
-            ):
-                self.schedule_flush([key.version])
+            versions = self._ports.pop(key, [])
+            for address in {_address(key, old, each) for old in versions for each in old.frontends}:
+                if others := [each for each in self._listeners.pop(address) if each.key != key]:
+                    self._listeners[address] = others
+            if port is not None:
+                self._add(key, port)
+            older = [old for old in versions if old is not port]
+            narrower = narrower or not older or not all(_is_part_of(old, port) for old in older)
+        self._known = True
+        if narrower:
+            self._request()
 
-    def schedule_flush(self, versions: Iterable[int] = (4, 6)) -> None:
-        """Schedule a series of scans. Before the first ``apply``, every connection would look stale."""
-        for version in versions:
-            self._delays[version] = iter(RESCAN_DELAYS)
-            self._queue.add_unless_waiting(version)
+    def note_slice(self, _: str, before: Slice | None, now: Slice | None) -> None:
+        """Follow the endpoints that are not ready, which ``apply`` does not see."""
+        if before is None or not (unready := {each for each in before.endpoints if not each.ready}):
+            return
+        remaining = now.endpoints if now is not None else ()
+        if changed := unready.difference(remaining):
+            listed = {each.ip for each in remaining}
+            failed = (each for each in changed if not each.serving and each.ip not in listed)
+            self._failed.add((before.service, each.ip.packed) for each in failed)
+            self._request()
 
-    async def run(self) -> None:
-        """Flush stale entries until cancelled."""
-        await self._queue.run()
+    def service_of(self, entry: Entry) -> tuple[ServiceName | None, bool]:
+        """Return the Service of a load-balanced connection, and whether it has used an external address."""
+        for key, _, frontend in self._find(entry, True):
+            return ServiceName(key.namespace, key.service), frontend.external
+        return None, False
 
-    async def _flush(self, version: int) -> None:
-        delays = self._delays[version]  # a removal during this scan starts its own series
-        found = await self._tracker.balanced(version)
-        # Compare after the dump, so that every listed connection's endpoint is already known.
-        if stale := self._stale(found):
-            await self._tracker.forget(version, stale)
-            logger.info("Flushed %d UDP connections to removed Service endpoints", len(stale))
-        if delay := next(delays, None):
-            self._queue.add_after(version, delay)
-
-    def _stale(self, connections: Iterable[Connection]) -> list[Connection]:
-        answering: dict[tuple[IPAddress | None, int], set[Place]] = {}
-        for port in self._ports.values():
+    def _add(self, key: PortKey, port: BalancedPort) -> None:
+        versions = self._ports.setdefault(key, [])
+        if not any(each is port for each in versions):
+            versions.append(port)
             for frontend in port.frontends:
-                answering.setdefault(frontend, set()).update(port.endpoints)
-        stale = []
-        for connection in connections:
-            ip, number = connection.destination
-            endpoints = answering.get((ip, number), answering.get((None, number)))
-            if self._of_ended_services if endpoints is None else connection.endpoint not in endpoints:
-                stale.append(connection)
-        return stale
+                self._listeners.setdefault(_address(key, port, frontend), []).append(
+                    _Listener(key, port, frontend)
+                )
+
+    def _find(self, entry: Entry, at_node: bool) -> list[_Listener]:
+        found = self._listeners.get((entry.protocol, entry.destination, entry.port))
+        if found is None and at_node:
+            found = self._listeners.get((entry.protocol, entry.version, entry.port))
+        return found or []
+
+    def judge(self) -> Judge | None:
+        if not self._known:
+            return None
+        at_node = _VIRTUAL.union(ip.packed for ip in self._node_addresses())
+        failed = self._failed.current()
+        failed_ips = {ip for _, ip in failed}
+        listed = functools.cache(self._listed)
+        chosen: dict[int, tuple[object, set[tuple[bytes, int]]]] = {}
+
+        def serves(listener: _Listener, entry: Entry) -> bool:
+            key, port, frontend = listener
+            internal = entry.origin == r.FROM_POD or entry.source in self._gateways
+            local_only = frontend.local_only and not (frontend.external and internal)
+            for endpoints in (port.local,) if local_only else (port.cluster, port.local):
+                if id(endpoints) not in chosen:
+                    chosen[id(endpoints)] = (
+                        endpoints,
+                        {(each.ip.packed, each.port) for each in endpoints or ()},
+                    )
+                if (entry.responder, entry.responder_port) in chosen[id(endpoints)][1]:
+                    return True
+            # A terminating endpoint finishes its work, and its last answers need the entry.
+            endpoint = listed(key).get(entry.responder)
+            return endpoint is not None and endpoint.serving and endpoint.terminating
+
+        def judge(entry: Entry) -> Correction | None:
+            if entry.is_stream:
+                if entry.responder not in failed_ips or not (
+                    entry.mark & _SERVICE and entry.zone in BRIDGE_ZONES
+                ):
+                    return None
+                for key, _, _ in self._find(entry, True):
+                    if (_service(key), entry.responder) in failed and entry.responder not in listed(key):
+                        return Correction.END if entry.is_open_tcp else Correction.DELETE
+                return None
+            if entry.zone == HOST_ZONE:
+                if entry.destination not in at_node:
+                    return None
+                # The host redirects a NodePort to the virtual IP. Other translations are not the proxy's.
+                exists = (entry.protocol, entry.version, entry.port) in self._listeners
+                invalid = entry.responder == entry.destination if exists else entry.responder in _VIRTUAL
+            elif entry.zone not in BRIDGE_ZONES:
+                return None
+            elif not entry.mark & _SERVICE:  # with direct server return, no entry is translated
+                listeners = self._find(entry, entry.destination in at_node)
+                invalid = any(not each.frontend.direct_return for each in listeners)
+            elif listeners := self._find(entry, True):
+                invalid = not any(serves(each, entry) for each in listeners)
+            else:
+                invalid = self._of_ended_services or entry.protocol != PROTO_UDP
+            return Correction.DELETE if invalid else None
+
+        return judge
+
+    def _listed(self, key: PortKey) -> dict[bytes, SliceEndpoint]:
+        return {each.ip.packed: each for each in endpoints_of(self._slices(_service(key)), key.version)}
 
 
-def _port(port: BalancedPort) -> _Port:
-    return _Port(
-        frozenset((each.ip, each.port) for each in port.frontends),
-        frozenset((each.ip, each.port) for each in (*(port.cluster or ()), *(port.local or ()))),
+def _service(key: PortKey) -> str:
+    return f"{key.namespace}/{key.service}"
+
+
+def _address(key: PortKey, port: BalancedPort, frontend: Frontend) -> Address:
+    return PROTOCOLS[port.protocol], key.version if frontend.ip is None else frontend.ip.packed, frontend.port
+
+
+def _is_part_of(old: BalancedPort, new: BalancedPort | None) -> bool:
+    return (
+        new is not None
+        and (old.protocol, old.frontends) == (new.protocol, new.frontends)
+        and set(old.cluster or ()) <= set(new.cluster or ())
+        and set(old.local or ()) <= set(new.local or ())
     )

@@ -41,7 +41,7 @@ LONGEST_AFFINITY = 65535  # seconds: flows cannot last longer
 
 
 class Connections(Protocol):
-    """The conntrack cleanup hooks. Implemented by ``connections.StaleConnections``."""
+    """The conntrack cleanup hooks. Implemented by ``connections.ServiceConnections``."""
 
     def expect(self, changes: Changes) -> None: ...
 

@@ -6,10 +6,11 @@ from ipaddress import ip_network
 
 from agent.config import Settings
 from agent.config.proxy import bind_address
+from agent.core.conntrack.entries import Entry
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import ServiceProxy
-from agent.features.proxy.connections import StaleConnections, Tracker
+from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.controller import ProxyController
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.host import HostServices, remove_host_services
@@ -17,8 +18,7 @@ from agent.features.proxy.hosttable import TABLE as HOST_TABLE
 from agent.features.proxy.metrics import ProxyCollector
 from agent.features.proxy.options import Options
 from agent.features.proxy.service_flows import ServiceFlows
-from agent.features.proxy.trackers import KernelTracker, SwitchTracker
-from agent.net.model import IPAddress
+from agent.net.model import IPAddress, ServiceName
 from runtime.tasks import Supervisor
 
 
@@ -48,14 +48,16 @@ class AntreaProxy(Feature, ServiceProxy):
         assert isinstance(switch.services, ServiceFlows), "the switch has them when the proxy is enabled"
         self._flows = switch.services
         self._flows.install_static()
-        tracker: Tracker = KernelTracker()
-        if node.userspace_datapath:
-            tracker = SwitchTracker(switch.programmer.restoration.control)
-        self._stale = StaleConnections(
-            tracker, of_ended_services=agent.settings.gates.enabled("CleanupStaleUDPSvcConntrack")
-        )
         options = Options.of(agent.settings, node)
-        self._host = _host(agent) if options.proxy_all else None
+        self._host = host = _host(agent) if options.proxy_all else None
+        self._connections = ServiceConnections(
+            agent.conntrack,
+            watches.endpoints.of,
+            lambda: host.redirected if host is not None else (),
+            node.gateway_ips,
+            of_ended_services=agent.settings.gates.enabled("CleanupStaleUDPSvcConntrack"),
+        )
+        watches.endpoints.on_object(self._connections.note_slice)
         self.host_tables = (HOST_TABLE,) if options.proxy_all else ()
         self._controller = ProxyController(
             node.name,
@@ -66,13 +68,12 @@ class AntreaProxy(Feature, ServiceProxy):
             self._flows,
             switch.programmer,
             host=self._host,
-            connections=self._stale,
+            connections=self._connections,
         )
         self.metric_collectors = [ProxyCollector(self._controller.ports, watches, options.versions)]
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("proxy", self._controller.run)
-        supervisor.start("proxy-connections", self._stale.run)
         if self._host is not None:
             supervisor.start("proxy-host", self._host.run)
         else:
@@ -84,8 +85,8 @@ class AntreaProxy(Feature, ServiceProxy):
     def drop_stale_state(self) -> None:
         self._flows.forget_unknown()
 
-    async def after_prune(self) -> None:
-        self._stale.schedule_flush()  # until now, the previous agent's flows could create stale entries
+    def service_of(self, entry: Entry) -> tuple[ServiceName | None, bool]:
+        return self._connections.service_of(entry)
 
 
 def _host(agent: Agent) -> HostServices:
@@ -117,4 +118,5 @@ def _host(agent: Agent) -> HostServices:
         node_port_addresses=networks,
         untouched=untouched,
         cluster_ips=watches.cluster_ips,
+        on_node_ports=agent.conntrack.request,
     )

@@ -15,10 +15,9 @@ from agent.core.services.clusterips import ClusterIPs
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.host_frontends import HostFrontends
 from agent.features.proxy.hostroutes import PROTOCOL, HostRoutes, remove_routes
-from agent.features.proxy.hosttable import TABLE, Elements, HostTable, set_name, set_route_localnet
+from agent.features.proxy.hosttable import TABLE, HostTable, set_name, set_route_localnet
 from agent.features.proxy.model import Changes
 from agent.features.proxy.nodeaddresses import node_addresses
-from agent.features.proxy.nodeport_conntrack import NodePortConntrackCleaner
 from agent.host.hostwatch import TRUCE, HostSubscription
 from agent.host.localaddresses import Role, local_addresses
 from agent.host.netlink import Netlink
@@ -53,12 +52,14 @@ class HostServices:
         node_port_addresses: Collection[IPNetwork] = (),
         untouched: Callable[[], Collection[IPAddress]] = tuple,
         cluster_ips: ClusterIPs | None = None,
+        on_node_ports: Callable[[], None] = lambda: None,
     ) -> None:
         """Create the reconciler. ``cluster_ips`` has the networks to route into OVS.
 
         ``node_port_addresses`` limits the IPs that serve NodePorts; empty means all. ``untouched`` returns
         the Node and control plane IPs in a stable order. They are never redirected, even as a Service's
-        external IP, because tunnels and the agent's watches depend on them.
+        external IP, because tunnels and the agent's watches depend on them. ``on_node_ports`` is called
+        when the rules redirect more NodePorts or addresses.
         """
         # The IPs that serve NodePorts to all clients, including Pods.
         self.addresses: frozenset[IPAddress] = frozenset()
@@ -77,7 +78,7 @@ class HostServices:
         self._expecting = False  # between ``expect`` and ``apply``
         self._table = HostTable(node)
         self._routes = HostRoutes(netlink, node)
-        self._untranslated = NodePortConntrackCleaner()
+        self._on_node_ports = on_node_ports
         self._watch = netlink.watch.follow(HostSubscription(addresses=True, routes=PROTOCOL))
         self._table_loop = ReconcileLoop("service-nftables", self._repair_table, at_start=False)
         netlink.watch.follow(HostSubscription(self._table_loop.trigger, tables=(self._table.table,)))
@@ -86,6 +87,11 @@ class HostServices:
         self._complete = True  # whether the last pass fully succeeded
         self._problems: frozenset[str] = frozenset()
         self._one_at_a_time = asyncio.Lock()
+
+    @property
+    def redirected(self) -> frozenset[IPAddress]:
+        """The addresses at which the host redirects NodePorts."""
+        return self._reached
 
     def on_addresses(self, callback: Callable[[], None]) -> None:
         """Register a callback for changes to the Node IPs that serve NodePorts."""
@@ -123,12 +129,11 @@ class HostServices:
             self._watch.notify()
 
     async def run(self) -> None:
-        """Run the host reconcilers, conntrack cleanup and health servers until cancelled."""
+        """Run the host reconcilers and health servers until cancelled."""
         self._table_loop.trigger_after(RESYNC)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._follow_host(), name="follow the host's addresses and routes")
             tasks.create_task(self._table_loop.run(), name="follow the host's packet filter")
-            tasks.create_task(self._untranslated.run(), name="forget connections older than their NodePort")
             if self._health is not None:
                 tasks.create_task(self._health.run(), name="answer load balancers")
 
@@ -219,7 +224,9 @@ class HostServices:
         self._watch.links = frozenset((self._routes.gateway,))
         self._watch.neighbors = frozenset(hop.packed for hop in VIRTUAL_IP.values())
         try:
-            self._lead_older(await self._table.apply(elements))
+            added = await self._table.apply(elements)
+            if any(added[set_name(kind, each)] for kind in ("nodeport", "nodeaddress") for each in families):
+                self._on_node_ports()
         except (NftError, OSError) as error:
             self._complete = False
             problems.append(f"The host does not send packets for Services into the bridge: {error}.")
@@ -232,15 +239,6 @@ class HostServices:
         for network in self._cluster_ips.networks:
             if network.version == version:
                 yield str(network).removesuffix(f"/{network.max_prefixlen}")
-
-    def _lead_older(self, added: Elements) -> None:
-        """Schedule a conntrack flush so that existing UDP flows reach newly added NodePorts."""
-        for version in {ip.version for ip in self._node.gateway_ips}:
-            ports = added[set_name("nodeport", version)]
-            if added[set_name("nodeaddress", version)]:
-                ports = self._demand.node_ports[version].keys()
-            numbers = [int(port.rpartition(" ")[2]) for port in ports if port.startswith("udp")]
-            self._untranslated.look(version, numbers, self._reached)
 
     def _report(self, problems: Iterable[str]) -> None:
         before, self._problems = self._problems, frozenset(problems)

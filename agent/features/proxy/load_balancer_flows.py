@@ -5,6 +5,8 @@
                              └─ with session affinity ────▶ ServiceLB ─▶ a learned flow ────────┘
                                                             (next time SessionAffinity decides)
 
+A learned flow does not change with its Service, so ServiceLB checks that its endpoint is in the group.
+
 OVS distributes at most 256 hash values among a group's buckets. With more buckets, its hash ignores UDP
 ports, so one endpoint would get all of a client's datagrams. Large endpoint sets are therefore split into
 equal groups, selected by bits of the client's source port.
@@ -67,6 +69,7 @@ class LoadBalancerFlows:
         self._dnat = build.layout.number(t.ENDPOINT_DNAT)
         self._policies = t.ANTREA_POLICY_EGRESS_RULE in build.layout
         self._choice = functools.cache(self._make_choice)
+        self._acceptance = functools.cache(self._make_acceptance)
         self._translation = functools.cache(self._make_translation)
 
     # --- groups ---
@@ -122,7 +125,7 @@ class LoadBalancerFlows:
             do = [r.REWRITE_MAC.load(1), r.ENDPOINT_STATE.load(state)]
             if frontend.external:
                 do.append(r.TO_EXTERNAL.load(1))
-            if self._policies:
+            if self._policies or _checks_learned(port):
                 do.append(r.SERVICE_GROUP.load(groups[0]))
             match = (*there, r.ENDPOINT_STATE.match(r.TO_SELECT), *match)
             for index, number in enumerate(groups):
@@ -141,6 +144,23 @@ class LoadBalancerFlows:
             yield self._keep(port, version, frontend, there, usual[0])
         if frontend.direct_return and cluster:
             yield self._keep_direct(protocol, version, there, cluster[0])
+        if _checks_learned(port):
+            direct = () if port.protocol == "UDP" else (r.DIRECT_RETURN.match(0),)
+            again = (r.DIRECT_RETURN.load(0), r.REMOTE_ENDPOINT.load(0), r.ENDPOINT_STATE.load(r.TO_SELECT))
+            learned = (*there, r.ENDPOINT_STATE.match(r.SELECTED), *direct)
+            yield self._build.flow(t.SERVICE_LB, LOW, *learned, do=(*again, a.resubmit(self._lb)))
+
+    def learnable(self, port: BalancedPort, group: int, endpoints: Sequence[Endpoint]) -> Iterator[Flow]:
+        """Yield the flows that accept a learned endpoint. Any other one is selected again (``frontend``)."""
+        for endpoint in endpoints if _checks_learned(port) else ():
+            key, body = self._acceptance(endpoint.ip.version)
+            yield Flow(key.fill(group.to_bytes(4), *_values(endpoint)), self._build.cookie, body)
+
+    def _make_acceptance(self, version: int) -> tuple[ByteTemplate, bytes]:
+        sample = _SAMPLE[version]
+        match = (m.ip(version), r.SERVICE_GROUP.match(_SAMPLE_GROUP), *_selected(sample))
+        flow = self._build.flow(t.SERVICE_LB, NORMAL, *match, goto=self._after_lb)
+        return ByteTemplate(flow.key, _SAMPLE_GROUP.to_bytes(4), *_values(sample)), flow.body
 
     def _keep(
         self, port: BalancedPort, version: int, frontend: Frontend, there: Sequence[bytes], group: int
@@ -159,10 +179,7 @@ class LoadBalancerFlows:
         ]
         if frontend.external:
             specs.append(_load(r.TO_EXTERNAL, 1))
-        if self._policies:
-            specs.append(
-                _load_current(r.SERVICE_GROUP)
-            )  # or rules about the Service would not know it next time
+        specs.append(_load_current(r.SERVICE_GROUP))
         timeout = min(port.affinity, LONGEST)
         return self._learning(
             t.SERVICE_LB, LOW, (*there, r.ENDPOINT_STATE.match(r.TO_LEARN)), specs, group,
@@ -181,8 +198,7 @@ class LoadBalancerFlows:
             _load(r.DIRECT_RETURN, 1),
             _load_current(r.ENDPOINT_IP[version]),
         ]
-        if self._policies:
-            specs.append(_load_current(r.SERVICE_GROUP))
+        specs.append(_load_current(r.SERVICE_GROUP))
         match = (
             *there, r.REMOTE_ENDPOINT.match(1), r.FROM_EXTERNAL.match(1), r.DIRECT_RETURN.match(0),
         )  # fmt: skip
@@ -239,12 +255,8 @@ class LoadBalancerFlows:
             nat=a.nat(target=str(sample.ip), port=sample.port),
             execute=r.SERVICE_MARK.load(1) + self._nat.remember,
         )
-        chosen = (
-            r.ENDPOINT_IP[version].match(int(sample.ip)),
-            r.ENDPOINT_PORT.match(sample.port),
-            r.ENDPOINT_STATE.match(r.SELECTED),
-        )
-        flow = build.flow(t.ENDPOINT_DNAT, NORMAL, m.protocol(protocol, version), *chosen, do=(translate,))
+        match = (m.protocol(protocol, version), *_selected(sample))
+        flow = build.flow(t.ENDPOINT_DNAT, NORMAL, *match, do=(translate,))
         values = _values(sample)
         return ByteTemplate(flow.key, *values), ByteTemplate(flow.body, *values)
 
@@ -255,10 +267,26 @@ class LoadBalancerFlows:
 
 
 # Template placeholders, whose bytes occur nowhere else in a flow.
+_SAMPLE_GROUP = 0xE1E2E3E4
 _SAMPLE = {
     4: Endpoint(ipaddress.ip_address("201.202.203.204"), 0xD1D2),
     6: Endpoint(ipaddress.ip_address("c1c2:c3c4:c5c6:c7c8:c9ca:cbcc:cdce:cfd0"), 0xD1D2),
 }
+
+
+def _checks_learned(port: BalancedPort) -> bool:
+    """Return whether a learned flow could outlive its endpoint. One for a TCP connection must do so."""
+    return bool(port.affinity) or (
+        port.protocol == "UDP" and any(each.direct_return for each in port.frontends)
+    )
+
+
+def _selected(endpoint: Endpoint) -> tuple[bytes, ...]:
+    return (
+        r.ENDPOINT_IP[endpoint.ip.version].match(int(endpoint.ip)),
+        r.ENDPOINT_PORT.match(endpoint.port),
+        r.ENDPOINT_STATE.match(r.SELECTED),
+    )
 
 
 def _even(buckets: Sequence[Bucket]) -> tuple[Bucket, ...]:

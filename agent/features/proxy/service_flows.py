@@ -125,6 +125,7 @@ class ServiceFlows:
             for kind, endpoints in (("cluster", port.cluster), ("local", port.local)):
                 if endpoints is not None:
                     now[kind] = self._want_groups(owner, kind, endpoints, bool(port.affinity))
+                    flows += self._balancing.learnable(port, now[kind][0], endpoints)
             cluster, local = now.get("cluster", ()), now.get("local", ())
             for frontend in port.frontends:
                 flows += self._balancing.frontend(port, key.version, frontend, cluster, local)

@@ -1,0 +1,1 @@
+"""Keep conntrack entries in agreement with the cluster. See README.md."""

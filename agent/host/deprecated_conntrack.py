@@ -1,0 +1,51 @@
+"""Released functions that the conntrack reconciler replaces.
+
+The project does not use them. Rows in `compat.renames` give them their old names.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from agent.host import conntrack
+from agent.host.netlink_framing import Attributes, attribute, attributes
+from agent.net.model import IPAddress
+
+FEW = 16
+
+
+class UDPConnection(NamedTuple):
+    entry: Attributes
+    destination: tuple[bytes, int]
+    responder: tuple[bytes, int]
+
+
+def udp_connections(version: int, ports: Collection[int]) -> Iterator[UDPConnection]:
+    """Yield the host's UDP connections to these ports, outside OVS's zones. Blocks. Raises OSError."""
+
+    def end(side: bytes, address: int, port: int) -> tuple[bytes, int]:
+        parts = attributes(side)
+        number = attributes(parts[conntrack.PROTOCOL])[port]
+        return attributes(parts[conntrack.ADDRESSES])[address], int.from_bytes(number)
+
+    udp = attribute(conntrack.PROTOCOL_NUMBER, bytes((socket.IPPROTO_UDP,)))
+    for entry in conntrack.connections(version, [udp]):
+        if conntrack.ZONE not in entry and udp in entry[conntrack.ORIGINAL]:
+            target = end(
+                entry[conntrack.ORIGINAL], conntrack.DESTINATION[version], conntrack.DESTINATION_PORT
+            )
+            if target[1] in ports:
+                responder = end(entry[conntrack.REPLY], conntrack.SOURCE[version], conntrack.SOURCE_PORT)
+                yield UDPConnection(entry, target, responder)
+
+
+def flush_snat_connections(ips: Collection[IPAddress]) -> int:
+    """Delete the conntrack entries SNATed to ``ips`` and return their count. Blocks. Raises OSError."""
+    deleted = 0
+    for ip in ips:
+        sign = attribute(conntrack.DESTINATION[ip.version], ip.packed)
+        found = conntrack.connections(ip.version, [sign])
+        deleted += conntrack.forget(ip.version, (each for each in found if sign in each[conntrack.REPLY]))
+    return deleted
