@@ -263,6 +263,8 @@ class Graph:
         if policy.staged:
             rules = wire.staged(rules)
         rules += wire.applied_to_field(target.name)
+        if policy.ends_connections:
+            rules += wire.ENDS_CONNECTIONS
         policy.body = rules + wire.source_field(b"K8sNetworkPolicy", namespace.field, name, policy.uid)
         policy.source_at = len(rules)
 

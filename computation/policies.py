@@ -20,13 +20,24 @@ class Policy:
     encoded policy without metadata.
     """
 
-    __slots__ = ("addresses", "body", "generation", "record", "removed", "source_at", "targets", "uid")
+    __slots__ = (
+        "addresses",
+        "body",
+        "ends_connections",
+        "generation",
+        "record",
+        "removed",
+        "source_at",
+        "targets",
+        "uid",
+    )
 
     barred_by = ""  # see apis.controlplane.records.PolicyRecord
 
     def __init__(self, uid: str) -> None:
         self.uid = uid
         self.generation = 0
+        self.ends_connections = False
         self.targets: tuple[AppliedToGroup, ...] = ()
         self.addresses: tuple[AddressGroup, ...] = ()
         self.body = b""
@@ -35,18 +46,23 @@ class Policy:
         self.removed = False
 
     def set_version(self, meta: PolicyMeta, warn: Warn) -> None:
-        """Copy the generation from the metadata, negated if the policy is staged (not enforced).
+        """Read the annotations and the generation, which is negated if the policy is staged (not enforced).
 
         Agents report status by generation, and changing the staging annotation does not increment it.
         """
         self.generation = meta.generation
+        self.ends_connections = False
         if meta.annotations is None:
             return
         if meta.staged:
             self.generation = -(meta.generation or 1)
-        elif meta.misspelling:
-            name = f"{meta.namespace}/{meta.name}".lstrip("/")
-            warn(f"The policy {name} is enforced, because {meta.misspelling}")
+        else:
+            self.ends_connections = meta.ends_connections
+        name = f"{meta.namespace}/{meta.name}".lstrip("/")
+        if problem := meta.misspelling:
+            warn(f"The policy {name} is enforced, because {problem}")
+        if problem := meta.open_connections_misspelling:
+            warn(f"The policy {name} ends open connections when enforced, because {problem}")
 
     @property
     def staged(self) -> bool:

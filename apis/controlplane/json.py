@@ -69,6 +69,7 @@ _MESSAGES: Final[dict[str, dict[int, _Field]]] = {
         6: ("sourceRef", "NetworkPolicyReference", False, _OMIT),
         100: ("stagedRules", "NetworkPolicyRule", True, _OMIT),
         101: ("knownLabelIdentities", "int", True, _OMIT),
+        102: ("endsConnections", "bool", False, _OMIT),
     },
     "NetworkPolicyReference": {
         1: ("type", "string", False, _OMIT),

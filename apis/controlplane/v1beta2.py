@@ -32,6 +32,7 @@ RULES = merged(
                 "NetworkPolicy.tierPriority",
                 "NetworkPolicyPeer.unknownLabelIdentities",
                 "NetworkPolicy.sourceRef",
+                "NetworkPolicy.endsConnections",
                 "NetworkPolicyRule.action",
                 "Service.protocol",
                 "Service.port",

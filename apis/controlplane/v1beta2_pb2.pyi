@@ -268,7 +268,7 @@ class NetworkPolicyReference(_message.Message):
     def __init__(self, type: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., uid: _Optional[str] = ...) -> None: ...
 
 class NetworkPolicy(_message.Message):
-    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef", "stagedRules", "knownLabelIdentities")
+    __slots__ = ("metadata", "rules", "appliedToGroups", "priority", "tierPriority", "sourceRef", "stagedRules", "knownLabelIdentities", "endsConnections")
     METADATA_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
     APPLIEDTOGROUPS_FIELD_NUMBER: _ClassVar[int]
@@ -277,6 +277,7 @@ class NetworkPolicy(_message.Message):
     SOURCEREF_FIELD_NUMBER: _ClassVar[int]
     STAGEDRULES_FIELD_NUMBER: _ClassVar[int]
     KNOWNLABELIDENTITIES_FIELD_NUMBER: _ClassVar[int]
+    ENDSCONNECTIONS_FIELD_NUMBER: _ClassVar[int]
     metadata: _v1_pb2.ObjectMeta
     rules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
     appliedToGroups: _containers.RepeatedScalarFieldContainer[str]
@@ -285,7 +286,8 @@ class NetworkPolicy(_message.Message):
     sourceRef: NetworkPolicyReference
     stagedRules: _containers.RepeatedCompositeFieldContainer[NetworkPolicyRule]
     knownLabelIdentities: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ..., stagedRules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., knownLabelIdentities: _Optional[_Iterable[int]] = ...) -> None: ...
+    endsConnections: bool
+    def __init__(self, metadata: _Optional[_Union[_v1_pb2.ObjectMeta, _Mapping]] = ..., rules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., appliedToGroups: _Optional[_Iterable[str]] = ..., priority: _Optional[float] = ..., tierPriority: _Optional[int] = ..., sourceRef: _Optional[_Union[NetworkPolicyReference, _Mapping]] = ..., stagedRules: _Optional[_Iterable[_Union[NetworkPolicyRule, _Mapping]]] = ..., knownLabelIdentities: _Optional[_Iterable[int]] = ..., endsConnections: _Optional[bool] = ...) -> None: ...
 
 class NetworkPolicyList(_message.Message):
     __slots__ = ("metadata", "items")

@@ -211,6 +211,9 @@ def known_identity_fields(ranges: Iterable[tuple[int, int]]) -> bytes:
     return b"".join([b"\xa8\x06" + varint(number) for bounds in ranges for number in bounds])
 
 
+ENDS_CONNECTIONS = b"\xb0\x06\x01"  # ``endsConnections`` (field 102) of a NetworkPolicy, set to true
+
+
 def int_or_string(value: int | str) -> bytes:
     """Encode an IntOrString. All three fields are always written: type, number and text."""
     if isinstance(value, str):

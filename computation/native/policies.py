@@ -300,8 +300,9 @@ class NativePolicies:
             tier = self._tiers.get(tier, DEFAULT_PRIORITY)
         priorities = wire.priority_fields(draft.priority, tier)
         source = wire.source_field(kind.encode(), wire.namespace_field(namespace), name, policy.uid)
-        policy.source_at = len(rules) + len(applied_to) + len(priorities)
-        policy.body = rules + applied_to + priorities + source
+        ends = wire.ENDS_CONNECTIONS if policy.ends_connections else b""
+        policy.body = rules + applied_to + priorities + ends + source
+        policy.source_at = len(policy.body) - len(source)
 
 
 def _looks_at(target: Target, namespace: str, labels: Mapping[str, str]) -> bool:

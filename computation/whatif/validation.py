@@ -76,8 +76,8 @@ def policy_problems(document: Document, value: Any) -> Iterator[str]:
     spec = document.get("spec") or {}
     for path in unknown_fields(spec, type(value.spec)):
         yield f"has the unknown field spec.{path}: correct it"
-    if isinstance(value.metadata, PolicyMeta) and value.metadata.misspelling:
-        yield f"is invalid: {value.metadata.misspelling}"
+    if isinstance(value.metadata, PolicyMeta):
+        yield from (f"is invalid: {problem}" for problem in value.metadata.misspellings)
     for name, items in fields(spec):
         if name == "ports":
             yield from (problem for port in items for problem in _port_problems(port))

@@ -194,8 +194,8 @@ webhooks:
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 5
-  # Rejects a misspelled value of the annotation that stages a policy. No other write is sent here, and none fails
-  # while no controller runs.
+  # Rejects a misspelled value of the annotations that stage a policy or end its open connections. No other write is
+  # sent here, and none fails while no controller runs.
   - name: enforcementvalidator.antrea.io
     clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/enforcement}}
     rules:
@@ -207,8 +207,10 @@ webhooks:
     matchConditions:
       - name: misspelt
         expression: >-
-          has(object.metadata.annotations) && 'policy.antrea.io/enforcement' in object.metadata.annotations
-          && !(object.metadata.annotations['policy.antrea.io/enforcement'] in ['audit', 'enforce'])
+          has(object.metadata.annotations) && (('policy.antrea.io/enforcement' in object.metadata.annotations
+          && !(object.metadata.annotations['policy.antrea.io/enforcement'] in ['audit', 'enforce']))
+          || ('policy.antrea.io/open-connections' in object.metadata.annotations
+          && !(object.metadata.annotations['policy.antrea.io/open-connections'] in ['end', 'keep'])))
     admissionReviewVersions: [v1, v1beta1]
     sideEffects: None
     timeoutSeconds: 5

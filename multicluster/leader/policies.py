@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
+from apis.kubernetes.enforcement import ANNOTATIONS
 from apis.multicluster import names
 from client.errors import ApiError
 from client.informer import Index
@@ -70,7 +70,10 @@ class Policies:
     async def _write(self, name: str, export: Document) -> str:
         """Write the import, and remove former members from its status. Return why it is invalid, if it is."""
         leader, source = self._leader, export["spec"]
-        metadata = {"name": name, "annotations": {ENFORCEMENT: annotations_of(export).get(ENFORCEMENT)}}
+        metadata = {
+            "name": name,
+            "annotations": {key: annotations_of(export).get(key) for key in ANNOTATIONS},
+        }
         spec = {
             "kind": names.KIND_POLICY,
             "name": source["name"],

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 
 from apis.antrea.tiers import tier_name
-from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
+from apis.kubernetes.enforcement import ANNOTATIONS
 from apis.multicluster import names
 from client.errors import ApiError
 from client.events import Subject
@@ -131,10 +131,10 @@ class PolicyImports:
         elif (tier := tier_name(spec.get("tier", ""))) not in self._tiers.objects:
             self._fail(name, f"ACNP Tier {tier} does not exist in importing cluster {cluster}")
         else:
-            await self._write(name, spec, annotations_of(source).get(ENFORCEMENT))
+            await self._write(name, spec, {key: annotations_of(source).get(key) for key in ANNOTATIONS})
 
-    async def _write(self, name: str, spec: Document, enforcement: str | None) -> None:
-        metadata = {"name": name, "annotations": {names.IMPORTED_ACNP: "true", ENFORCEMENT: enforcement}}
+    async def _write(self, name: str, spec: Document, annotations: Document) -> None:
+        metadata = {"name": name, "annotations": {names.IMPORTED_ACNP: "true", **annotations}}
         requested, admitted = self._written.get(name, (spec, spec))
         try:
             policy = await self._policies.apply(

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from antctl import main
+from apis.kubernetes.enforcement import OPEN_CONNECTIONS
 from tests.e2e.policysets import annotated
 from tests.support.whatif import antrea_policy, pod
 
@@ -211,6 +212,14 @@ def test_a_staged_policy_changes_nothing_until_it_is_enforced(
     ):
         code, _, said = asked(folder, capsys, *words)
         assert (code, complaint in said) == (1, True)
+
+
+def test_an_invalid_open_connections_annotation_is_an_error(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    code, _, said = asked(folder, capsys, "-f", manifest(folder, annotated(CLOSED, "End", OPEN_CONNECTIONS)))
+    assert code == 1
+    assert "is 'End': set it to 'end'" in said
 
 
 def test_manifests_from_several_places_and_from_stdin(

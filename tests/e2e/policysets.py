@@ -58,8 +58,8 @@ class PolicySet:
     probes: list[tuple[str, int]]  # (protocol, port), probed after each step
 
 
-def annotated(policy: Manifest, enforcement: str) -> Manifest:
-    return {**policy, "metadata": {**policy["metadata"], "annotations": {ENFORCEMENT: enforcement}}}
+def annotated(policy: Manifest, value: str, key: str = ENFORCEMENT) -> Manifest:
+    return {**policy, "metadata": {**policy["metadata"], "annotations": {key: value}}}
 
 
 def is_staged(policy: Manifest) -> bool:

@@ -16,6 +16,7 @@ import yaml
 
 from antctl import main
 from antctl.explain import flows
+from apis.kubernetes.enforcement import OPEN_CONNECTIONS
 from client.errors import ApiError
 from client.rest import RestClient
 from lab.apply import Applier, apply_all
@@ -129,6 +130,8 @@ async def test_a_misspelt_annotation_is_refused(shop: Shop) -> None:
     for name in ("db", "payments", "tenants", "monitoring", "no-office", "default"):
         with pytest.raises(ApiError, match=f"{ENFORCEMENT} is 'adit': set it to 'audit'"):
             await apply_all(shop.client, [annotated(example(name), "adit")])
+        with pytest.raises(ApiError, match=f"{OPEN_CONNECTIONS} is 'End': set it to 'end'"):
+            await apply_all(shop.client, [annotated(example(name), "End", OPEN_CONNECTIONS)])
 
 
 @pytest.mark.packets("NetworkPolicyStats")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apis.antrea.tiers import RESTRICTED_LABEL
-from apis.kubernetes.enforcement import ANNOTATION, AUDIT
+from apis.kubernetes.enforcement import ANNOTATION, AUDIT, END, KEEP, OPEN_CONNECTIONS
 from client.resources import CLUSTER_POLICIES, POLICIES, TIERS
 from tests.controller.admission import end_to_end
 from tests.docs.pages import code
@@ -72,6 +72,8 @@ async def test_a_restricted_tier_requires_the_verb_use(cluster: Cluster, tmp_pat
             ("late", {"spec": {"tier": "emergency"}}, RESTRICTED),
             ("early", {"spec": {"priority": 2}}, RESTRICTED),
             ("early", {"metadata": {"annotations": {ANNOTATION: AUDIT}}}, RESTRICTED),
+            ("early", {"metadata": {"annotations": {OPEN_CONNECTIONS: END}}}, RESTRICTED),
+            ("early", {"metadata": {"annotations": {OPEN_CONNECTIONS: KEEP}}}, ALLOWED),
             ("early", {"metadata": {"labels": {"a": "b"}}}, ALLOWED),
             ("early", {"spec": {"tier": "application"}}, ALLOWED),
         ):

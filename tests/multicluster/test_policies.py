@@ -10,6 +10,7 @@ import yaml
 
 import openapi
 from apis.kubernetes.enforcement import ANNOTATION as ENFORCEMENT
+from apis.kubernetes.enforcement import OPEN_CONNECTIONS
 from apis.multicluster import names
 from apis.multicluster.identities import label_hash
 from client import resources as r
@@ -189,8 +190,9 @@ async def test_replication_reports_each_cluster_and_retries(stretched: ClusterSe
 
     await east.patch(r.CLUSTER_POLICIES, COPY, spec={"priority": 7})
     await east.expect(r.CLUSTER_POLICIES, COPY, "spec.priority", 1)
-    await leader.patch(r.RESOURCE_EXPORTS, "first", metadata={"annotations": {ENFORCEMENT: "audit"}})
-    await east.expect(r.CLUSTER_POLICIES, COPY, f"metadata.annotations.{ENFORCEMENT}", "audit")
+    for key, value in ((ENFORCEMENT, "audit"), (OPEN_CONNECTIONS, "end")):
+        await leader.patch(r.RESOURCE_EXPORTS, "first", metadata={"annotations": {key: value}})
+        await east.expect(r.CLUSTER_POLICIES, COPY, f"metadata.annotations.{key}", value)
 
     # A member that leaves loses its copy and its report. A failed update keeps the previous copy.
     await west.delete(r.CLUSTER_SETS, "set")
@@ -203,7 +205,7 @@ async def test_replication_reports_each_cluster_and_retries(stretched: ClusterSe
     await leader.expect_condition(r.RESOURCE_EXPORTS, "another", "Failure False ConvergeFailure", "first has")
     await leader.delete(r.RESOURCE_EXPORTS, "first")
     await east.expect(r.CLUSTER_POLICIES, COPY, "spec.priority", 2)
-    assert ENFORCEMENT not in await east.get(r.CLUSTER_POLICIES, COPY, "metadata", "annotations")
+    assert list(await east.get(r.CLUSTER_POLICIES, COPY, "metadata", "annotations")) == [names.IMPORTED_ACNP]
 
     await east.stop()
     await leader.delete(r.RESOURCE_EXPORTS, "another")

@@ -115,6 +115,8 @@ def policy(raw: bytes, known: Mapping[str, Policy] | None = None) -> Policy:
         position = counts[entry.direction] if precedence is None else precedence.rule
         counts[entry.direction] += 1
         made = _rule(entry, name, reference, applied_to, precedence, position, staged, known_identities)
+        if message.endsConnections and not staged:
+            made = replace(made, ends_connections=True)
         first = rules.setdefault(made.id, made)  # of duplicate rules, keep the first
         if first.identities != made.identities:  # several peers of one rule
             rules[made.id] = replace(first, identities=first.identities | made.identities)

@@ -1,4 +1,4 @@
-"""Validate the annotation that marks a policy of any kind as staged (logged but not enforced)."""
+"""Validate the annotations that stage a policy of any kind, or make it end open connections."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from apis.gojson import GoStruct, unmarshal
-from apis.kubernetes.enforcement import ANNOTATION, PolicyAnnotations, PolicyMeta
+from apis.kubernetes.enforcement import PolicyAnnotations, PolicyMeta
 from apiserver.admission import ALLOWED, AdmissionRequest, Verdict, refused
 
 PATH: Final = "/validate/enforcement"
@@ -23,14 +23,16 @@ class Policy(GoStruct):
 
 def validate(request: AdmissionRequest) -> Verdict:
     """Reject a misspelled annotation value, or only warn if it was already stored."""
-    problem = _misspelling(request.object)
-    if not problem:
+    problems = _misspellings(request.object)
+    if not problems:
         return ALLOWED
-    return Verdict(True, warnings=[problem]) if problem == _misspelling(request.old) else refused(problem)
+    stored = _misspellings(request.old)
+    added = [problem for problem in problems if problem not in stored]
+    return refused("; ".join(added)) if added else Verdict(True, warnings=problems)
 
 
-def _misspelling(policy: msgspec.Raw | None) -> str:
+def _misspellings(policy: msgspec.Raw | None) -> list[str]:
     if policy is None:
-        return ""
+        return []
     annotations = (unmarshal(policy, Policy).metadata or ObjectMeta()).annotations or {}
-    return PolicyMeta(annotations=PolicyAnnotations(annotations.get(ANNOTATION))).misspelling
+    return PolicyMeta(annotations=msgspec.convert(annotations, PolicyAnnotations)).misspellings

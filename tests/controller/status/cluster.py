@@ -30,6 +30,7 @@ class Stored:
     generation: int  # its hundreds tell which object it is
     staged: bool = False
     status: PolicyStatus | None = None
+    open_connections: str | None = None
 
     @property
     def signed(self) -> int:
@@ -143,7 +144,7 @@ class Replica:
                 self.outcomes.policy_seen(("", name), None)
                 continue
             self._heard[name] = stored
-            annotations = PolicyAnnotations(AUDIT) if stored.staged else None
+            annotations = PolicyAnnotations(AUDIT if stored.staged else None, stored.open_connections)
             meta = PolicyMeta(name, "", stored.uid, str(stored.version), stored.generation, None, annotations)
             self.outcomes.policy_seen(("", name), AntreaPolicy(meta, status=stored.status))
         for name, stored in self._heard.items():

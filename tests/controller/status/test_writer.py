@@ -78,6 +78,14 @@ async def test_a_policy_does_not_get_the_status_of_the_last_one_of_its_name(publ
     assert realized(api, "web") == 0
 
 
+async def test_the_status_reports_an_invalid_open_connections_annotation_until_it_is_corrected() -> None:
+    api, replica = await writing("web")
+    for value, expected in (("End", [("EndsConnections", "InvalidAnnotation")]), ("end", [])):
+        api.edit("web", open_connections=value)
+        await calm_down(api, replica)
+        assert [(each.type, each.reason) for each in api.objects["web"].status.conditions[1:]] == expected
+
+
 async def test_nodes_that_have_staged_a_policy_do_not_count_as_enforcing_it() -> None:
     api, replica = await writing("web")
     api.edit("web", staged=True)

@@ -118,4 +118,8 @@ class TierAccess:
 def _same_effect(old: msgspec.Raw, new: msgspec.Raw) -> bool:
     """Return whether an update changes only metadata, as when the garbage collector removes a finalizer."""
     before, after = (msgspec.json.decode(each, type=_Effect) for each in (old, new))
-    return before.spec == after.spec and before.metadata.staged == after.metadata.staged
+    return (
+        before.spec == after.spec
+        and before.metadata.staged == after.metadata.staged
+        and before.metadata.ends_connections == after.metadata.ends_connections
+    )

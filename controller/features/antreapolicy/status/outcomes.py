@@ -31,7 +31,7 @@ from controller.core.informers.inputs import Key
 from controller.core.status.realization import Realization, Summary
 from controller.core.status.writer import Statuses, Target, condition
 from controller.features.antreapolicy.status.clustersets import waiting
-from controller.features.antreapolicy.status.staging import staged
+from controller.features.antreapolicy.status.staging import invalid_open_connections, staged
 
 LONGEST: Final = 256  # characters of a message that names nodes
 _NESTED: Final = (
@@ -102,7 +102,7 @@ class Outcomes:
         scope = (
             waiting(policy, self._stretched, self._multicluster) if isinstance(policy, AntreaPolicy) else None
         )
-        found = (scope, staged(meta))
+        found = (scope, staged(meta), invalid_open_connections(meta))
         self._uids[target] = meta.uid
         self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)), fault)
         self._statuses.seen(target, policy.status, meta.resource_version)

@@ -1,4 +1,4 @@
-"""Build a policy's Staged condition from its enforcement annotation."""
+"""Build the conditions that report a policy's annotations."""
 
 from __future__ import annotations
 
@@ -13,4 +13,11 @@ def staged(meta: PolicyMeta) -> Condition | None:
         return condition("Staged", True, "Audit", text)
     if meta.misspelling:
         return condition("Staged", False, "InvalidAnnotation", f"Enforced, because {meta.misspelling}")
+    return None
+
+
+def invalid_open_connections(meta: PolicyMeta) -> Condition | None:
+    if problem := meta.open_connections_misspelling:
+        text = f"Ends open connections when enforced, because {problem}"
+        return condition("EndsConnections", True, "InvalidAnnotation", text)
     return None
