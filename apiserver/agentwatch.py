@@ -53,7 +53,8 @@ class AgentWatch:
     """Serves the multiplexed watch. The initial state is sent in the order of ``infos``.
 
     ``optional`` has further resources, by the query parameter and value that request each.
-    ``checkpoint`` returns the frame with a node's current checkpoint.
+    ``checkpoint`` returns the frame with a node's current checkpoint. It also takes the version from which
+    the watch resumes, or 0.
     """
 
     def __init__(
@@ -63,7 +64,7 @@ class AgentWatch:
         known_pods: KnownPods | None = None,
         watch_limit: int = 262_144,
         optional: Mapping[tuple[str, str], ResourceInfo] | None = None,
-        checkpoint: Callable[[str], bytes] | None = None,
+        checkpoint: Callable[[str, int], bytes] | None = None,
     ) -> None:
         self._checkpoint = checkpoint
         self._stores = stores
@@ -118,11 +119,11 @@ class AgentWatch:
             for pod in pods:
                 watcher.offer_marker(pod)
             if checkpoint is not None:
-                watcher.queue((holds.CHECKPOINT, checkpoint(node)))
+                watcher.queue((holds.CHECKPOINT, checkpoint(node, version)))
         else:
             first = [encoder.marker(pod) for pod in pods]
             if checkpoint is not None:
-                first.append(checkpoint(node))
+                first.append(checkpoint(node, 0))
             first.append(encoder.bookmark(self._stores.version, True))
         stream = WatchStream(ctx, self._stores, watcher, encoder)
         if ctx.query.get("beats") != "1":

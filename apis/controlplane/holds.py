@@ -24,12 +24,14 @@ MAX_STUCK_NODES: Final = 64
 MAX_CLAIMS: Final = 1024
 MAX_ADDRESSES: Final = 512  # in one AddressQuery
 MAX_LATE_NODES: Final = 2000  # for one Pod
+MAX_REASSIGNED: Final = 2048  # addresses in one Checkpoint
 BURST: Final = 5  # urgent acknowledgements that an agent may send without a pause
 MAX_AGENT_MESSAGE: Final = 1 << 20  # bytes
 MAX_CONTROLLER_MESSAGE: Final = 16 << 20
 
 Name = Annotated[str, msgspec.Meta(max_length=320)]
 Address = Annotated[str, msgspec.Meta(max_length=45)]
+PackedAddress = Annotated[bytes, msgspec.Meta(min_length=16, max_length=16)]
 Version = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 
@@ -82,12 +84,16 @@ class Checkpoint(_Struct, frozen=True):
 
     ``min_version`` is that of the newest Pod event. Unlike the version of a list, every replica reaches it.
     It is ``urgent`` if a new Pod may be waiting for the acknowledgement.
+
+    ``reassigned`` has the addresses that Pods have taken or released in the batch, or in all batches that a
+    resumed watch has missed. It is None if they are too many, or if the controller does not report them.
     """
 
     position: Position = Position()
     min_version: int = 0
     ended: tuple[EndedPod, ...] = ()
     urgent: bool = False
+    reassigned: tuple[PackedAddress, ...] | None = None
 
     def frame(self) -> bytes:
         return watch_frame(CHECKPOINT, msgspec.json.encode(self))

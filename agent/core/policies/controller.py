@@ -24,6 +24,7 @@ from agent.core.policies.groups import Object, patched
 from agent.core.policies.namefile import SHARED, NameFile
 from agent.core.policies.objects import OF_POLICIES, ORDER, Kind
 from agent.core.policies.readiness import PolicyReadiness
+from agent.core.policies.reassignments import reassigned
 from agent.core.policies.reconcile import PolicyFlows, Reconciler
 from agent.core.policies.report import Reporter
 from agent.core.policies.resolve import Families
@@ -112,6 +113,8 @@ class PolicyController:
         self._state_callbacks: list[Callable[[], None]] = []
         # Called with the addresses of peers that may have a new owner, once the rules for it are committed.
         self.reassignment_listeners: list[Callable[[Collection[IPAddress]], None]] = []
+        self._reassigned: set[IPAddress] = set()  # by the batches that arrived after the last round began
+        self._uncommitted: set[IPAddress] = set()  # reassigned by earlier ones, until a round succeeds
         self.synced = asyncio.Event()  # set once a controller's full state has been received
         self._synced_kinds: set[Kind] = set()
         self._interfaces = interfaces
@@ -203,6 +206,7 @@ class PolicyController:
         """Apply watch events to the cache and the journal, all in one round. Raises UnknownGroup."""
         events: list[tuple[Item, Object | None]] = []
         async with self.reconciler.cache_lock:
+            addresses = await reassigned(items, self.cache.address_groups)
             try:
                 async for item in paced(items):
                     if isinstance(item, Snapshot):
@@ -214,6 +218,9 @@ class PolicyController:
                         self._take(item, events)
             finally:
                 self._write_ahead(events)  # in one write, and before the events can reach OVS
+                if addresses:
+                    self._reassigned |= addresses
+                    self._loop.trigger()
             for item in items:
                 if isinstance(item, Marker):
                     self._note_marker(item)
@@ -376,6 +383,8 @@ class PolicyController:
             self.reconciler.retry()
         rounds.append((self.readiness.received, backlog.added))
         checkpoint = self._checkpoint
+        self._uncommitted |= self._reassigned
+        self._reassigned.clear()
         if self.cache.has_dirty:
             outcome = await self.reconciler.run_once()
             self.rounds += 1
@@ -386,6 +395,10 @@ class PolicyController:
             logger.log(
                 log.V(2), "Reconciled policies: set %d rules and deleted %d", outcome.set, outcome.deleted
             )
+        if self._uncommitted:
+            addresses, self._uncommitted = self._uncommitted, set()
+            for listener in self.reassignment_listeners:
+                listener(addresses)
         if checkpoint is not None:  # policies in the backlog will use the current groups
             self.channel.note_realized(checkpoint)
         while rounds and backlog.has_released(rounds[0][1]):

@@ -24,6 +24,7 @@ class AddressOwners:
 
     def __init__(self) -> None:
         self.owners: dict[bytes, Key] = {}
+        self.moved: set[bytes] = set()  # taken or released in the current batch
         self.unreported: set[Key] = set()
         self.cidrs: dict[str, list[IPNetwork]] = {}  # has an entry for every Node
 
@@ -45,8 +46,9 @@ class AddressOwners:
         """Return the other Pods that own any of the addresses, each with one such address."""
         return {owner: each for each in addresses if (owner := self.owners.get(each, key)) != key}
 
-    def move(self, key: Key, before: Iterable[bytes], after: Collection[bytes]) -> None:
+    def move(self, key: Key, before: Collection[bytes], after: Collection[bytes]) -> None:
         """Replace a Pod's addresses."""
+        self.moved |= set(before) ^ set(after)
         for address in before:
             if address not in after and self.owners.get(address) == key:
                 del self.owners[address]

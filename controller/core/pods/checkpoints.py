@@ -30,6 +30,7 @@ from controller.core.informers.inputs import Key, Operation
 from controller.core.informers.markers import Markers
 from controller.core.informers.watches import Watches, name_of
 from controller.core.pods.progress import Progress
+from controller.core.pods.reassigned import ReassignedAddresses
 from controller.core.pods.stale import Removal, StaleAddresses
 from controller.core.pods.tracker import Batch, PodTracker
 from runtime.loopclock import loop_time
@@ -57,7 +58,8 @@ class Checkpoints:
         self.progress = progress
         self.pods = PodTracker(graph, progress, markers.uid)
         self.stale = StaleAddresses(progress)
-        self.current = Checkpoint()  # of the last published batch
+        self.current = Checkpoint(reassigned=())  # of the last published batch
+        self._reassigned = ReassignedAddresses()
         self._frames: dict[bool, bytes] = {}  # of ``current``, by urgency
         self._awaited: set[str] = set()  # the Nodes that new Pods wait for, until they are sent those Pods
         # Called after each batch, with the Nodes whose Pods have changed addresses.
@@ -77,12 +79,13 @@ class Checkpoints:
         watches.applications[_RELEASE] = lambda key, _: self.pods.release_disconnected(key[1])
         progress.acknowledged.listeners.append(self._release_if_disconnected)
 
-    def of(self, node: str) -> bytes:
-        """Return the encoded checkpoint for a Node's stream."""
+    def of(self, node: str, since: int = 0) -> bytes:
+        """Return the encoded checkpoint for a Node's stream, which may resume from the version ``since``."""
         urgent = node in self._awaited
-        if lingering := self.pods.lingering.get(node):
+        if (lingering := self.pods.lingering.get(node, {})) or since:
             ended = tuple(each.pod for each in lingering.values())
-            return replace(self.current, ended=ended, urgent=urgent).frame()
+            reassigned = self._reassigned.since(since) if since else self.current.reassigned
+            return replace(self.current, ended=ended, urgent=urgent, reassigned=reassigned).frame()
         if urgent not in self._frames:
             self._frames[urgent] = replace(self.current, urgent=urgent).frame()
         return self._frames[urgent]
@@ -140,14 +143,17 @@ class Checkpoints:
             if (endpoint := self._graph.pod(*key)) is not None:
                 self._markers.repeat(endpoint.node, key)
         await self._note_awaited(batch.announced)
+        reassigned = await self._record_reassigned(changes)
         previous, position = self.current.position, self._position()
-        self.current = Checkpoint(position, min(self.pods.newest, position.version))
+        self.current = Checkpoint(position, min(self.pods.newest, position.version), reassigned=reassigned)
         self._frames = {}
         pace = UrgentPace()
         for node in self._stores.take_notified_nodes() | batch.nodes | self._awaited:
             self._send(node)
             if pace.due():
                 await pace.yield_to_loop()
+        if reassigned != ():  # later checkpoints do not end this batch's changes
+            self.current, self._frames = replace(self.current, reassigned=()), {}
         if position.version >= self.pods.newest:
             self._awaited = set()
         if position != previous:
@@ -171,6 +177,16 @@ class Checkpoints:
                 for address in addresses_of(endpoint):
                     self._awaited.update(*(behind for _, behind in self.stale.groups(address)))
         self._awaited.update(*spans.values())
+
+    async def _record_reassigned(self, changes: Sequence[Change]) -> tuple[bytes, ...] | None:
+        """Keep the batch's reassigned addresses for resumed watches, and return them for its checkpoint."""
+        moved, self.pods.addresses.moved = self.pods.addresses.moved, set()
+        if not any(change.resource == ADDRESS_GROUPS for change in changes):
+            return ()
+        async for key in paced(list(self.pods.without_namespace)):  # they join groups when it arrives
+            moved.update(addresses_of(self._graph.pod(*key)))
+        self._reassigned.add(self._stores.version, moved)
+        return self._reassigned.since(self._stores.version - 1)
 
     async def _record_removals(self, changes: Sequence[Change], batch: Batch) -> None:
         # The cause need not be a Pod event, so only the next one proves that a Node has this batch.

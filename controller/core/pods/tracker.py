@@ -139,6 +139,8 @@ class PodTracker:
         self.addresses.move(key, previous, addresses)
         if previous != addresses:
             self.batch.nodes.add(node)
+        elif self._uid_of(node, key) != pod.metadata.uid:  # a successor with the same name and addresses
+            self.addresses.moved.update(addresses)
         if before is not None and (after := self._graph.latest_pod(*key)) is not None:
             if after.label_set.key != before.label_set.key:
                 self.batch.relabelled.add(key)
