@@ -17,7 +17,7 @@ from agent.host.netlink_framing import ATTRIBUTE, NESTED, malformed
 Path = tuple[int, ...]  # the types of nested attributes
 Pick = Callable[..., tuple[Any, ...]]
 
-_VERSION = 17  # the offset of a header byte that is 0, and substitutes for missing numbers
+FAMILY, _VERSION = 16, 17  # header offsets; the version is 0, and substitutes for missing numbers
 
 
 class Layout:
@@ -39,7 +39,7 @@ class Layout:
         if not self._places:
             raise malformed()
         outer = [(span.start - 4, "I") for path, span in self._places.items() if len(path) == 1]
-        self._headers = _reader(outer)
+        self._headers = _reader([(FAMILY, "B"), *outer])  # tuples of two families can have one length
         self._expected = self._headers(message)
 
     def fits(self, message: bytes, offset: int = 0) -> bool:

@@ -68,6 +68,7 @@ BENCHMARKS = [
     case(f"flows {only('ordered', 'restart', 'memory', 'CNI', 'killed')}", 10, LAB),
     case("footprint --repeat=1", 7, LAB),
     case("gateways --repeat=1", 1, LAB),
+    case("conntrack", 6, LAB),
     case("hostservices", 3, LAB),
     case(f"imports {only('antctl')}", 1),
     case("ippools", 3, LAB),

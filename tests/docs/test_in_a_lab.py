@@ -55,6 +55,10 @@ def test_a_shared_cluster(reader: LabReader) -> None:
     reader.run("kubectl label tiers emergency securityops policy.antrea.io/restricted-")
 
 
+def test_quarantine(reader: LabReader) -> None:
+    reader.follow("tasks/quarantine.md")
+
+
 def test_node_port_local(reader: LabReader) -> None:
     reader.follow("tasks/nodeportlocal.md")
 

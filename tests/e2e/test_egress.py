@@ -18,8 +18,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.nodes.objects import REFUSED_ANNOTATION
-from agent.features.egress.connections import flush_snat_connections
+from agent.features.egress.connections import flush_returning
 from agent.features.egress.handover.guard import RESET_DELAY
 from agent.features.egress.ring import Ring
 from client.resources import EGRESSES
@@ -256,7 +257,7 @@ def test_a_node_without_nat_state_delays_resets(lab: Lab) -> None:
         with pytest.raises(ConnectionResetError):
             closed[0].recv(1)
         with inside(f"/run/netns/{lab.directory.node_netns('node-1')}"):
-            flush_snat_connections([ip_address(address)])
+            asyncio.run(flush_returning(ConntrackReconciler(), [ip_address(address)]))
 
         its_server.sendall(bytes(8))
         deliver(same_port, its_server)

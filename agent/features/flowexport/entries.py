@@ -8,7 +8,7 @@ from typing import Any
 from agent.features.flowexport.connection import Way
 from agent.host import conntrack
 from agent.host.conntrack import ADDRESSES, PROTOCOL
-from agent.host.conntrack_layout import Layout, Path
+from agent.host.conntrack_layout import FAMILY, Layout, Path
 from agent.host.netlink_framing import attributes
 
 _STATES = "SYN_SENT SYN_RECV ESTABLISHED FIN_WAIT CLOSE_WAIT LAST_ACK TIME_WAIT CLOSE SYN_SENT2"
@@ -24,7 +24,6 @@ _VALUES: dict[Path, str] = {
 }  # fmt: skip
 _IPV6: dict[Path, Path] = {(1, 1, 3): (1, 1, 1), (1, 1, 4): (1, 1, 2), (2, 1, 3): (2, 1, 1)}
 LENGTHS = struct.Struct("=I16xH").unpack_from  # of a message, and of its first attribute
-_FAMILY = 16  # its offset in a message
 
 
 class Shape(Layout):
@@ -39,7 +38,7 @@ class Shape(Layout):
         self._unpack_all, self._order_all = self.picker(list(_VALUES))
         self.unpack, self.order = self.picker(list(_VALUES)[7:15])
         self.length = len(message)
-        self.marking_head = conntrack.marking_head(message[_FAMILY], key)
+        self.marking_head = conntrack.marking_head(message[FAMILY], key)
 
     def read(self, message: bytes) -> tuple[Any, ...]:
         return self._order_all(self._unpack_all(message))

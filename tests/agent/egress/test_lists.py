@@ -1,5 +1,7 @@
 """Egresses with several addresses, destinations and strict enforcement, as agents see them."""
 
+import functools
+import operator
 from collections import Counter
 from ipaddress import ip_address, ip_network
 
@@ -206,9 +208,8 @@ def test_each_port_has_one_share_and_shares_are_similar(count):
 
 
 def test_every_number_survives_the_connection_mark_and_touches_no_other_mark():
-    others = sum(
-        each.mask for each in vars(r).values() if isinstance(each, r.Bits) and each.field is r.f.CT_MARK
-    )
+    masks = [each.mask for each in vars(r).values() if isinstance(each, r.Bits) and each.field is r.f.CT_MARK]
+    others = functools.reduce(operator.or_, masks)
     for number in r.EGRESS_NUMBERS:
         value = int.from_bytes(r.EGRESS_NUMBER_MARK.match(number)[4:8])
         assert not value & others

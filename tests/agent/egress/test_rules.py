@@ -38,6 +38,8 @@ def source_nat(fully_random: bool = False) -> SourceNAT:
 
 
 def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
+    datagrams = "meta l4proto != { tcp, sctp }"
+    outdated = "ct status confirmed ct direction original ct mark set 0xe61000f drop"
     assert source_nat().chains(IPS).splitlines() == [
         "  chain postrouting {",
         "    type nat hook postrouting priority srcnat - 1; policy accept;",
@@ -51,6 +53,10 @@ def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
         '    iifname != "antrea-gw0" accept',
         '    oifname "antrea-gw0" accept',
         "    meta mark and 0xff != { 0x0, 0x1, 0x11 } drop",
+        f"    meta mark and 0xff == 0x1 {datagrams} ct reply ip daddr != 192.0.2.100 {outdated}",
+        f"    meta mark and 0xff != {{ 0, 0x1 }} ct reply ip daddr 192.0.2.100 {outdated}",
+        f"    meta mark and 0xff == 0x11 {datagrams} ct reply ip6 daddr != 2001:db8::100 {outdated}",
+        f"    meta mark and 0xff != {{ 0, 0x11 }} ct reply ip6 daddr 2001:db8::100 {outdated}",
         "  }",
     ]
 
@@ -142,13 +148,12 @@ async def test_connections_that_could_not_be_forgotten_are_tried_again_for_a_whi
     tried: list[set[IPAddress]] = []
     pauses: list[float] = []
 
-    def forget(ips: Collection[IPAddress]) -> int:
+    async def forget(_, ips: Collection[IPAddress]) -> None:
         tried.append(set(ips))
         if len(tried) <= failures:
             raise OSError("No buffer space available")
-        return 0
 
-    monkeypatch.setattr(snat, "flush_snat_connections", forget)
+    monkeypatch.setattr(snat, "flush_returning", forget)
     netlink = Netlink()
     nat = SourceNAT(NODE1, MACMark(NODE1), netlink)
     nat.again = pauses.append
@@ -169,7 +174,7 @@ async def test_connections_that_could_not_be_forgotten_are_tried_again_for_a_whi
 def test_connections_of_one_address_are_forgotten() -> None:
     code = """
 import ipaddress
-from agent.features.egress.connections import flush_snat_connections
+from agent.host.deprecated_conntrack import flush_snat_connections
 ips = [ipaddress.ip_address(ip) for ip in ("192.0.2.1", "192.0.2.9", "2001:db8::1")]
 print(flush_snat_connections(ips), flush_snat_connections(ips))
 """

@@ -1,239 +1,161 @@
-"""Which UDP connections are forgotten, and that the kernel and vswitchd do so."""
+"""Which conntrack entries agree with the Services. tests/e2e/test_open_connections.py uses real packets."""
 
-from __future__ import annotations
-
-import asyncio
-import subprocess
-import sys
-from collections.abc import Collection, Iterator
 from ipaddress import ip_address
-from typing import Any
 
 import pytest
 
-from agent.features.proxy.connections import Connection, StaleConnections
+from agent.core.conntrack.entries import HOST_ZONE, SYN_SENT, Correction
+from agent.core.conntrack.reconciler import ConntrackReconciler
+from agent.core.services.slices import Slice, SliceEndpoint
+from agent.datapath.pipeline import registers as r
+from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
-from agent.features.proxy.trackers import SwitchTracker
-from agent.net.frame import frame
-from runtime.tasks import Supervisor
-from tests.support.ovs import Namespace, OpenVSwitch, unique
-from tests.support.patience import stretched
-from tests.support.waiting import eventually
+from tests.agent.conntrack.tables import OPEN, SCTP, TCP, UDP, entry
 
-DNS, OTHER = PortKey("n", "dns", "", 4), PortKey("n", "other", "", 4)
+DELETE, END = Correction.DELETE, Correction.END
+DNS = PortKey("n", "dns", "", 4)
+CLUSTER_IP, NODE_PORT, VIRTUAL = "10.96.0.1:53", "192.0.2.1:30053", "169.254.0.252:30053"
+BALANCED = r.SERVICE_MARK.mask | r.FROM_POD
 
 
-def port(address: str, *endpoints: int, protocol: str = "UDP") -> BalancedPort:
+def port(*endpoints, protocol="UDP", local=None, **external):
+    def found(numbers):
+        return tuple(Endpoint(ip_address(f"10.0.0.{each}"), 5353) for each in numbers)
+
     frontends = (
-        Frontend(FrontendType.CLUSTER_IP, ip_address(address), 53),
-        Frontend(FrontendType.NODE_PORT, None, 30053),
+        Frontend(FrontendType.CLUSTER_IP, ip_address("10.96.0.1"), 53),
+        Frontend(FrontendType.NODE_PORT, None, 30053, **external),
     )
-    found = tuple(Endpoint(ip_address(f"10.0.0.{each}"), 5353) for each in endpoints)
-    return BalancedPort(protocol, frontends, found)
+    return BalancedPort(protocol, frontends, found(endpoints), local and found(local))
 
 
-def connection(to: str, endpoint: int) -> Connection:
-    ip, _, number = to.partition(":")
-    return Connection((ip_address(ip), int(number or 53)), (ip_address(f"10.0.0.{endpoint}"), 5353), to)
+def to(destination, endpoint=None, **fields):
+    responder = f"10.0.0.{endpoint}:5353" if isinstance(endpoint, int) else endpoint
+    return entry("10.0.9.9:1000", destination, responder, **{"mark": BALANCED if endpoint else 3, **fields})
 
 
-class Tracker:
-    """Remembers connections, and fails when it is told to."""
-
-    def __init__(self, *connections: Connection) -> None:
-        self.connections = list(connections)
-        self.looks = 0
-        self.broken = False
-        self.meanwhile: Any = lambda: None
-
-    async def balanced(self, version: int) -> list[Connection]:
-        if self.broken:
-            self.broken = False
-            raise OSError("no")
-        self.looks += 1
-        self.meanwhile()
-        return [each for each in self.connections if each.destination[0].version == version]
-
-    async def forget(self, version: int, connections: Collection[Connection]) -> None:
-        self.connections = [each for each in self.connections if each not in connections]
-
-    @property
-    def left(self) -> list[str]:
-        return [f"{each.destination[0]} {int(each.endpoint[0]) & 0xFF}" for each in self.connections]
-
-
-@pytest.fixture
-async def supervisor(virtual_time: None) -> Any:
-    supervisor = Supervisor()
-    yield supervisor
-    await supervisor.close()
-
-
-async def test_connections_end_with_their_endpoint(supervisor: Supervisor) -> None:
-    tracker = Tracker(
-        connection("10.96.0.1", 1), connection("10.96.0.1", 2), connection("192.0.2.1:30053", 2),
-        connection("10.96.0.9", 1),  # its Service went while no agent was there
-    )  # fmt: skip
-    stale = StaleConnections(tracker)
-    supervisor.start("stale", stale.run)
-    stale.apply({DNS: port("10.96.0.1", 1, 2)})
-    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)  # both IP versions
-    assert tracker.left == ["10.96.0.1 1", "10.96.0.1 2", "192.0.2.1 2"]
-    stale.apply({DNS: port("10.96.0.1", 1, 3), OTHER: port("10.96.0.2", protocol="TCP")})
-    await eventually(lambda: tracker.left == ["10.96.0.1 1"], timeout=20)
-    await asyncio.sleep(60)
-    # More endpoints, and changes of TCP, are no reason to look.
-    looks = tracker.looks
-    stale.apply({DNS: port("10.96.0.1", 1, 3, 4), OTHER: None})
-    await asyncio.sleep(60)
-    assert tracker.looks == looks
-    tracker.broken = True
-    stale.apply({DNS: None})
-    await eventually(lambda: tracker.left == [], timeout=20)
-    await asyncio.sleep(60)
-    assert tracker.looks == looks + 3
-
-
-@pytest.mark.parametrize(("created", "flushed"), [(0.01, 0.6), (5, 5.6)])
-@pytest.mark.parametrize("since_last_removal", [0.1, 3, 60])
-async def test_entries_that_cached_flows_create_after_the_commit_are_flushed(
-    supervisor: Supervisor, since_last_removal: float, created: float, flushed: float
-) -> None:
-    tracker = Tracker(connection("10.96.0.1", 1))
-    stale = StaleConnections(tracker)
-    supervisor.start("stale", stale.run)
-    stale.apply({DNS: port("10.96.0.1", 1, 2, 3)})
-    stale.apply({DNS: port("10.96.0.1", 1, 2)})
-    await asyncio.sleep(since_last_removal)
-    stale.apply({DNS: port("10.96.0.1", 1)})
-    await asyncio.sleep(created)
-    tracker.connections.append(connection("10.96.0.1", 2))
-    await asyncio.sleep(flushed - created)
-    assert tracker.left == ["10.96.0.1 1"]
-
-
-async def test_without_the_gate_only_endpoints_count(supervisor: Supervisor) -> None:
-    tracker = Tracker(connection("10.96.0.1", 1), connection("10.96.0.1", 2), connection("10.96.0.9", 1))
-    stale = StaleConnections(tracker, of_ended_services=False)
-    supervisor.start("stale", stale.run)
-    stale.apply({DNS: port("10.96.0.1", 1)})
-    await eventually(lambda: tracker.left == ["10.96.0.1 1", "10.96.0.9 1"], timeout=20)
-
-
-async def test_a_new_endpoint_may_answer_before_its_commit_has_returned(supervisor: Supervisor) -> None:
-    tracker = Tracker(connection("10.96.0.1", 1))
-    stale = StaleConnections(tracker)
-
-    def commit() -> None:
-        stale.expect({DNS: port("10.96.0.1", 2)})
-        tracker.connections.append(connection("10.96.0.1", 2))
-
-    tracker.meanwhile = commit
-    supervisor.start("stale", stale.run)
-    stale.apply({DNS: port("10.96.0.1", 3)})
-    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)
-    assert set(tracker.left) == {"10.96.0.1 2"}
-
-
-@pytest.mark.parametrize("before", [port("10.96.0.1", 1), None])
-async def test_what_a_failed_commit_wanted_may_have_been_in_force(
-    supervisor: Supervisor, before: BalancedPort | None
-) -> None:
-    """Its flows come with the reconnect, or with anybody's commit. Then the change is taken back."""
-    tracker = Tracker()
-    stale = StaleConnections(tracker)
-    supervisor.start("stale", stale.run)
-    stale.apply({DNS: before})
-    await eventually(lambda: tracker.looks == 2, timeout=20, interval=0.01)
-    stale.expect({DNS: port("10.96.0.1", 1, 2)})
-    tracker.connections.append(connection("10.96.0.1", 2))
-    stale.expect({DNS: before})
-    stale.apply({DNS: before})
-    await eventually(lambda: tracker.left == [], timeout=20)
-
-
-# The real ones. Of three clients one was balanced to an endpoint that is gone; others are not the proxy's.
-
-IN_KERNEL = """
-import asyncio
-from agent.features.proxy.trackers import KernelTracker
-
-async def main():
-    tracker = KernelTracker()
-    for version in (4, 6):
-        found = await tracker.balanced(version)
-        print(*sorted(f"{to[0]} {to[1]} {by[0]} {by[1]}" for to, by, _ in found))
-        await tracker.forget(version, found[:1])
-        print(len(await tracker.balanced(version)))
-
-asyncio.run(main())
-"""
-RULES = """
-table inet t {
-  chain zones { type filter hook output priority raw;
-    ip daddr 10.96.0.1 ct zone set 65520
-    ip6 daddr fd00::1 ct zone set 65510
-  }
-  chain nat { type nat hook output priority -100;
-    ip daddr 10.96.0.1 udp dport 53 dnat ip to 127.0.0.2:5353
-    ip6 daddr fd00::1 udp dport 53 dnat ip6 to [fd00::2]:5353
-  }
-  chain marks { type filter hook output priority 0;
-    udp dport 5353 ct mark set 0x13
-    ct state new accept
-  }
-}
-"""
-
-
-@pytest.mark.lab
-def test_the_kernel_forgets_connections() -> None:
-    send = (
-        "import socket\n"
-        "for to, port in (('10.96.0.1', 53), ('10.96.0.1', 54), ('fd00::1', 53), ('127.0.0.1', 5353)):\n"
-        "    for _ in range(2):\n"
-        "        kind = socket.AF_INET6 if ':' in to else socket.AF_INET\n"
-        "        with socket.socket(kind, socket.SOCK_DGRAM) as sock:\n"
-        "            sock.sendto(b'', (to, port))\n"
-    )
-    with Namespace(unique("aopc")) as namespace:
-        for address in ("10.96.0.1/32", "127.0.0.2/32", "fd00::1/128", "fd00::2/128"):
-            more = ("nodad",) if ":" in address else ()
-            namespace.run("ip", "addr", "add", address, "dev", "lo", *more)
-        subprocess.run(
-            namespace.command("nft", "-f", "-"), input=RULES, text=True, check=True, timeout=stretched(10)
+class Proxy(ConntrackReconciler):
+    def __init__(self, **options):
+        self.requests, self.slices = 0, []
+        super().__init__()
+        self.check = ServiceConnections(
+            self, lambda _: self.slices, lambda: [ip_address("192.0.2.1")], **options
         )
-        namespace.run(sys.executable, "-c", send)
-        lines = namespace.run(sys.executable, "-c", IN_KERNEL).splitlines()
-    both = ("10.96.0.1 53 127.0.0.2 5353", "fd00::1 53 fd00::2 5353")
-    assert lines == [line for each in both for line in (f"{each} {each}", "1")]
+
+    def request(self):
+        self.requests += 1
+
+    def commit(self, now):
+        self.check.expect({DNS: now})
+        self.check.apply({DNS: now})
+        return self
+
+    def list(self, **conditions):
+        """Make endpoint 1 the only one of the slice, or with no conditions, empty the slice."""
+        endpoints = (SliceEndpoint(ip_address("10.0.0.1"), "", **conditions),) if conditions else ()
+        before, self.slices = self.slices, [Slice("n/dns", 4, (), endpoints)]
+        self.check.note_slice("", before[0] if before else None, self.slices[0])
+
+    def verdict(self, connection):
+        return self.check.judge()(connection)
 
 
-@pytest.fixture(scope="module")
-def ovs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenVSwitch]:
-    with OpenVSwitch(tmp_path_factory.mktemp("ovs"), unique("aopc")) as ovs:
-        ovs.vsctl("add-br", "br-int", "--", "set", "bridge", "br-int", "datapath_type=netdev")
-        yield ovs
+@pytest.mark.parametrize(
+    ("connection", "expected"),
+    [
+        (to(CLUSTER_IP, 1), None),
+        (to(CLUSTER_IP, 2), DELETE),
+        (to(NODE_PORT, 2), DELETE),
+        (to(VIRTUAL, 1), None),
+        (to("10.96.0.9:53", 1), DELETE),  # its Service is gone
+        (to(CLUSTER_IP), DELETE),  # older than its Service
+        (to(NODE_PORT), DELETE),
+        (to("198.51.100.1:30053"), None),  # not this Node's address
+        (to("10.96.0.9:53"), None),
+        (to(CLUSTER_IP, 2, zone=r.SNAT_ZONE[4]), None),
+        (to(NODE_PORT, zone=HOST_ZONE), DELETE),
+        (to(NODE_PORT, VIRTUAL, zone=HOST_ZONE), None),
+        (to(NODE_PORT, 2, zone=HOST_ZONE), None),  # kube-proxy's
+        (to("192.0.2.1:30054", "169.254.0.252:30054", zone=HOST_ZONE), DELETE),
+        (to("192.0.2.1:30054", zone=HOST_ZONE), None),
+        (to(CLUSTER_IP, zone=HOST_ZONE), None),
+    ],
+)
+@pytest.mark.parametrize(("name", "protocol"), [("UDP", UDP), ("TCP", TCP), ("SCTP", SCTP)])
+def test_datagrams_and_unanswered_attempts_follow_the_service(connection, expected, name, protocol):
+    proxy = Proxy().commit(port(1, protocol=name))
+    connection.protocol, connection.status, connection.tcp_state = protocol, 0, SYN_SENT
+    assert proxy.verdict(connection) is expected
+    if protocol != UDP:
+        connection.status = OPEN["status"]
+        assert proxy.verdict(connection) is None
 
 
-@pytest.mark.lab
-async def test_vswitchd_forgets_connections(ovs: OpenVSwitch) -> None:
-    for version, client, service, endpoint in (
-        (4, "10.0.0.9", "10.96.0.1", "10.0.0.1"),
-        (6, "fd00::9", "fd00:96::1", "fd00::1"),
-    ):
-        zone = {4: 65520, 6: 65510}[version]
-        for source, target, mark in ((1001, 53, 0x13), (1002, 53, 0x13), (1003, 54, 3)):
-            datagram = b"".join(number.to_bytes(2, "big") for number in (source, target, 8, 0))
-            addresses = ip_address(client).packed, ip_address(service).packed
-            packet = frame(bytes(6), bytes(6), *addresses, 17, datagram, 64)
-            to = f"[{endpoint}]" if version == 6 else endpoint
-            actions = f"ct(commit,zone={zone},nat(dst={to}:5353),exec(set_field:{mark}->ct_mark))"
-            sent = f"in_port=controller packet={packet.hex()} actions={actions}"
-            ovs.ofctl("packet-out", ovs.bridge("br-int"), sent)
-        tracker = SwitchTracker(lambda: ovs.vswitchd_control)
-        found = await tracker.balanced(version)
-        ends = (ip_address(service), 53), (ip_address(endpoint), 5353)
-        assert [each[:2] for each in found] == [ends, ends]
-        await tracker.forget(version, found[:1])
-        assert await tracker.balanced(version) == found[1:]
+def test_nothing_is_judged_before_the_services_are_known():
+    proxy = Proxy()
+    proxy.check.expect({DNS: port(1)})
+    assert proxy.check.judge() is None
+
+
+def test_without_the_gate_the_udp_entries_of_a_deleted_service_stay():
+    proxy = Proxy(of_ended_services=False).commit(port(1))
+    assert (proxy.verdict(to("10.96.0.9:53", 1)), proxy.verdict(to(CLUSTER_IP, 2))) == (None, DELETE)
+
+
+def test_endpoints_of_every_attempted_commit_are_valid_until_one_succeeds():
+    proxy = Proxy().commit(port(1))
+    for endpoint in (2, 3):
+        proxy.check.expect({DNS: port(endpoint)})
+    assert [proxy.verdict(to(CLUSTER_IP, each)) for each in (1, 2, 3, 4)] == [None, None, None, DELETE]
+    requests = proxy.requests
+    proxy.commit(port(1))
+    assert [proxy.verdict(to(CLUSTER_IP, each)) for each in (1, 2, 3)] == [None, DELETE, DELETE]
+    assert proxy.requests > requests
+
+
+@pytest.mark.parametrize(
+    ("now", "scans"),
+    [(port(1, 2, 3), False), (port(1), True), (port(1, 2, local_only=True), True), (None, True)],
+)
+def test_every_change_but_more_endpoints_requests_a_scan(now, scans):
+    proxy = Proxy().commit(port(1, 2))
+    requests = proxy.requests
+    assert (proxy.commit(now).requests > requests) == scans
+
+
+def test_external_traffic_policy_local_moves_only_external_clients():
+    proxy = Proxy().commit(port(1, 2, local=[1], local_only=True))
+    external = r.SERVICE_MARK.mask | r.FROM_GATEWAY
+    assert [proxy.verdict(to(VIRTUAL, each, mark=external)) for each in (1, 2)] == [None, DELETE]
+    assert proxy.verdict(to(NODE_PORT, 2)) is None
+
+
+def test_entries_of_direct_server_return_are_not_translated():
+    assert Proxy().commit(port(1, direct_return=True)).verdict(to(NODE_PORT)) is None
+
+
+def test_terminating_endpoint_keeps_its_datagrams_while_it_serves():
+    proxy = Proxy().commit(port(2))
+    proxy.list(ready=False, terminating=True)
+    assert proxy.verdict(to(CLUSTER_IP, 1)) is None
+    requests = proxy.requests
+    proxy.list(ready=False, serving=False, terminating=True)
+    assert (proxy.verdict(to(CLUSTER_IP, 1)), proxy.requests > requests) == (DELETE, True)
+
+
+@pytest.mark.parametrize(
+    ("conditions", "expected"),
+    [
+        ({"ready": True}, None),
+        ({"ready": False, "terminating": True}, None),
+        ({"ready": False, "serving": False}, END),
+    ],
+)
+def test_tcp_ends_only_when_its_endpoint_is_removed_while_it_does_not_serve(conditions, expected):
+    proxy, connection = Proxy().commit(port(2, protocol="TCP")), to(CLUSTER_IP, 1, **OPEN)
+    proxy.list(**conditions)
+    assert proxy.verdict(connection) is None
+    proxy.list()
+    assert proxy.verdict(connection) is expected
+    proxy.list(ready=True)  # it has only moved between slices
+    assert proxy.verdict(connection) is None

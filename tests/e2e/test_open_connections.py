@@ -1,0 +1,470 @@
+"""Connections that stay open while the cluster changes. The kernel tier runs these tests too."""
+
+from __future__ import annotations
+
+import itertools
+import socket
+import struct
+from contextlib import contextmanager, nullcontext, suppress
+from ipaddress import ip_address
+
+import pytest
+
+from client.resources import EGRESSES
+from lab import apply, pods
+from lab.addressing import OUTSIDE
+from tests.e2e.flowlab import outside
+from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, is_readable, selecting
+from tests.support.lab import running_lab
+from tests.support.podnet import inside
+from tests.support.ports import fresh_port
+from tests.support.waiting import wait_until
+
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("open-connections"), pytest.mark.timeout(600)]
+
+END = {"policy.antrea.io/open-connections": "end"}
+NODE_1 = ("172.31.0.1", "fd00:31::1")
+SERVERS = (OUTSIDE[4], OUTSIDE[6])
+PORTS = (("TCP", 80), ("UDP", 80))
+SERVICES = "/api/v1/namespaces/default/services"
+
+
+class Cluster(MovingEgress):
+    """Creates Pods, Services and sockets for one test. A place is a Pod, a Node's name, or "outside"."""
+
+    def __init__(self, lab, name):
+        super().__init__(lab, name, [])
+
+    def add_pods(self, **nodes):
+        keys = [f"default/{self.name}-{name}" for name in nodes]
+        manifests = zip(keys, nodes.items(), strict=True)
+        self.apply([pods.pod(key, {self.name: name}, PORTS, node=node) for key, (name, node) in manifests])
+        ready = self.call(lambda client: self.lab.wait_pods_ready(client, keys, TIMEOUT))
+        return sorted(ready, key=lambda pod: keys.index(pod.key))
+
+    def delete_pod(self, pod):
+        self.call(lambda client: client.delete(f"/api/v1/namespaces/default/pods/{pod.name}"))
+
+    def label(self, pod, **labels):
+        path = f"/api/v1/namespaces/default/pods/{pod.name}"
+        self.call(lambda client: client.patch(path, {"metadata": {"labels": labels}}))
+
+    def delete(self, manifest):
+        self.call(lambda client: apply.Applier(client).delete(manifest))
+
+    def service(self, name, port=80, **spec):
+        """Create or update a Service for TCP and UDP, and return its spec."""
+        ports = [{"name": kind.lower(), "protocol": kind, "port": port} for kind in ("TCP", "UDP")]
+        spec = {"ports": ports, "ipFamilyPolicy": "RequireDualStack", **spec}
+        self.apply([{"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}])
+        return self.get(f"{SERVICES}/{name}")["spec"]
+
+    def endpoints(self, service, port, *endpoints):
+        """Set the EndpointSlices of a Service without a selector. An endpoint is a Pod with conditions."""
+        for version in (4, 6):
+            name, labels = f"{service}-{version}", {"kubernetes.io/service-name": service}
+            manifest = {
+                "apiVersion": "discovery.k8s.io/v1",
+                "kind": "EndpointSlice",
+                "metadata": {"name": name, "labels": labels},
+                "addressType": f"IPv{version}",
+                "ports": [{"name": kind.lower(), "protocol": kind, "port": port} for kind in ("TCP", "UDP")],
+                "endpoints": [
+                    {"addresses": [pod.ip(version)], "nodeName": pod.node, "conditions": conditions}
+                    for pod, conditions in endpoints
+                ],
+            }
+            self.apply([manifest])
+
+    def socket(self, place, ip, kind, protocol=0):
+        name = place if isinstance(place, str) else None
+        path = str(self.lab.node_netns(name)) if name and name != "outside" else getattr(place, "netns", None)
+        with inside(path) if path else outside(self.lab):
+            sock = socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, kind, protocol)
+        sock.settimeout(TIMEOUT)
+        return self.enter_context(sock)
+
+    def steady(self, place, ip, port=80):
+        """Return a function that sends from one UDP socket, and returns the responder's answer or ""."""
+        sock = self.socket(place, ip, UDP)
+
+        def ask():
+            sock.sendto(b"?\n", (ip, port))
+            answer = b""
+            with suppress(BlockingIOError):
+                sock.settimeout(None)
+                while is_readable(sock) if not answer else True:
+                    answer = sock.recv(100, socket.MSG_DONTWAIT)
+            return answer.decode().strip().removeprefix("default/")
+
+        return ask
+
+    def fresh(self, place, ip, port=80):
+        """Return the responder's answer to a new TCP connection, or ""."""
+        with self.socket(place, ip, TCP) as sock, suppress(OSError):
+            sock.settimeout(1)
+            sock.connect((ip, port))
+            sock.send(b"?\n")
+            return sock.recv(100).decode().strip().removeprefix("default/")
+        return ""
+
+    def open(self, client, server, ip, kind, port=None, target_port=None):
+        """Connect to ``ip``, which leads to ``server``, and return the client's and the server's socket."""
+        port = port or fresh_port()
+        listener = self.socket(server, ip, kind)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if ":" in ip:
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        listener.bind((ip if server == "outside" else "", target_port or port))
+        if kind == UDP:
+            sock = self.socket(client, ip, kind)
+            wait_until(lambda: sock.sendto(b"hello", (ip, port)) and is_readable(listener), timeout=TIMEOUT)
+            sock.connect((ip, port))
+            listener.connect(listener.recvfrom(8)[1])
+            pair = sock, listener
+        else:
+
+            def connect():
+                sock = self.socket(client, ip, kind)
+                sock.connect((ip, port))
+                return sock
+
+            with listener:
+                listener.listen()
+                sock = wait_until(connect, timeout=TIMEOUT, ignoring=ConnectionRefusedError)
+                pair = sock, self.enter_context(listener.accept()[0])
+        exchange([pair])
+        return pair
+
+    @contextmanager
+    def without_agent(self, node):
+        self.lab.stop_process(f"{node}/antrea-agent")
+        try:
+            yield
+        finally:
+            self.lab.start_process(f"{node}/antrea-agent")
+
+    def policy(self, kind, name, annotations, **spec):
+        manifest = document(kind, name, spec)
+        manifest["metadata"]["annotations"] = annotations
+        self.apply([manifest])
+        return manifest
+
+
+@pytest.fixture(scope="module")
+def lab():
+    with running_lab("open", family="dual", proxy_all=True) as made:
+        yield made
+
+
+@pytest.fixture
+def cluster(lab):
+    with Cluster(lab, f"open{fresh_port()}") as made:
+        yield made
+
+
+def exchange(pairs):
+    for client, server in pairs:
+        deliver(client, server)
+        deliver(server, client)
+
+
+def assert_reset(sock):
+    """Assert that an idle socket gets a reset."""
+    sock.settimeout(TIMEOUT)
+    with pytest.raises(ConnectionResetError):
+        while sock.recv(100):
+            pass
+
+
+def passing(pairs):
+    """Send a datagram each way on all pairs, and return the sockets at which one arrives."""
+    message = struct.pack("Q", fresh_port())
+    ends = [end for pair in pairs for end in pair]
+    for end in ends:
+        with suppress(OSError):
+            end.send(message)
+    arrived = set()
+    is_readable(ends[-1])
+    for end in ends:
+        end.settimeout(None)
+        with suppress(OSError):
+            while True:
+                if end.recv(8, socket.MSG_DONTWAIT) == message:
+                    arrived.add(end)
+    return arrived
+
+
+def assert_ended(pairs):
+    for client, _ in pairs:
+        if client.type == TCP:
+            assert_reset(client)
+    datagrams = [pair for pair in pairs if pair[0].type == UDP]
+    wait_until(lambda: passing(datagrams), equals=set(), timeout=TIMEOUT)
+    assert passing(datagrams) == set()
+
+
+def wait_for_answers(clients, expected):
+    for ask in clients:
+        wait_until(ask, equals=expected, timeout=TIMEOUT)
+
+
+def test_affinity_ends_when_the_service_drops_an_endpoint_that_another_service_keeps(cluster):
+    client, blue, green = cluster.add_pods(client="node-1", blue="node-2", green="node-1")
+    cluster.service("blue", selector=blue.labels)
+    ips = cluster.service("live", selector=blue.labels, sessionAffinity="ClientIP")["clusterIPs"]
+    clients = [lambda ip=ip: cluster.fresh(client, ip) for ip in ips]
+    clients += [cluster.steady(client, ip) for ip in ips]
+    wait_for_answers(clients, blue.name)
+
+    cluster.call(lambda api: api.patch(f"{SERVICES}/live", {"spec": {"selector": green.labels}}))
+
+    wait_for_answers(clients, green.name)
+
+
+@pytest.mark.parametrize("agent", ["running", "stopped"])
+def test_udp_client_that_starts_before_its_service_is_served(cluster, agent):
+    client, server = cluster.add_pods(client="node-1", server="node-2")
+    spec = cluster.service("late", selector=server.labels, type="NodePort")
+    node_port = spec["ports"][1]["nodePort"]
+    cluster.call(lambda api: api.delete(f"{SERVICES}/late"))
+    clients = [cluster.steady(place, ip) for place in (client, "node-1") for ip in spec["clusterIPs"]]
+    clients += [cluster.steady(place, ip, node_port) for place in (client, "outside") for ip in NODE_1]
+    wait_for_answers(clients, "")
+
+    with cluster.without_agent("node-1") if agent == "stopped" else nullcontext():
+        cluster.service("late", **spec)
+
+    wait_for_answers(clients, server.name)
+
+
+def test_unanswered_tcp_attempt_reaches_the_endpoint_that_replaces_a_dead_one(cluster):
+    client, dead, alive = cluster.add_pods(client="node-1", dead="node-2", alive="node-2")
+    ips = cluster.service("retry")["clusterIPs"]
+    cluster.endpoints("retry", 80, (dead, {"ready": True}))
+    wait_for_answers([lambda ip=ip: cluster.fresh(client, ip) for ip in ips], dead.name)
+    deny = {"priority": 1, "appliedTo": [{"podSelector": {"matchLabels": dead.labels}}]}
+    cluster.policy("NetworkPolicy", "dead", {}, **deny, ingress=[{"action": "Drop"}])
+    wait_for_answers([lambda ip=ip: cluster.fresh(client, ip) for ip in ips], "")
+    attempts = [cluster.socket(client, ip, TCP) for ip in ips]
+    for sock, ip in zip(attempts, ips, strict=True):
+        sock.setblocking(False)
+        sock.connect_ex((ip, 80))
+
+    cluster.endpoints("retry", 80, (alive, {"ready": True}))
+
+    for sock in attempts:
+        sock.settimeout(TIMEOUT)
+        sock.send(b"?\n")
+        assert sock.recv(100).decode().strip() == alive.key
+
+
+def test_connections_continue_to_a_terminating_endpoint_and_end_after_it_has_failed(cluster):
+    client, old, new = cluster.add_pods(client="node-1", old="node-2", new="node-2")
+    port = fresh_port()
+    ips = cluster.service("rolling", port)["clusterIPs"]
+    cluster.endpoints("rolling", port, (old, {"ready": True}))
+    pairs = [cluster.open(client, old, ip, kind, port) for ip in ips for kind in (TCP, UDP)]
+
+    cluster.endpoints("rolling", port, (old, {"ready": False, "terminating": True}), (new, {"ready": True}))
+    wait_for_scan(cluster, client, new)
+    exchange(pairs)
+
+    cluster.endpoints("rolling", port, (old, {"ready": False, "serving": False}), (new, {"ready": True}))
+    wait_for_scan(cluster, client, new)
+    streams = [pair for pair in pairs if pair[0].type == TCP]
+    exchange(streams)
+
+    cluster.endpoints("rolling", port, (new, {"ready": True}))
+    for sock, _ in streams:
+        assert_reset(sock)
+
+
+def test_tcp_connection_continues_when_a_healthy_endpoint_leaves_its_service(cluster):
+    client, old, new = cluster.add_pods(client="node-1", old="node-2", new="node-2")
+    port = fresh_port()
+    ips = cluster.service("switch", port)["clusterIPs"]
+    cluster.endpoints("switch", port, (old, {"ready": True}))
+    pairs = [cluster.open(client, old, ip, TCP, port) for ip in ips]
+
+    cluster.endpoints("switch", port, (new, {"ready": True}))
+    wait_for_scan(cluster, client, new)
+
+    exchange(pairs)
+
+
+def wait_for_scan(cluster, client, server):
+    """Wait until the client's Node has scanned conntrack, which a UDP client of a late Service shows."""
+    name = f"scan-{fresh_port()}"
+    spec = cluster.service(name, selector=server.labels)
+    cluster.call(lambda api: api.delete(f"{SERVICES}/{name}"))
+    ask = cluster.steady(client, spec["clusterIP"])
+    wait_for_answers([ask], "")
+    cluster.service(name, **spec)
+    wait_for_answers([ask], server.name)
+
+
+def test_open_flows_follow_the_egress_that_applies(cluster):
+    near, far = cluster.add_pods(near="node-1", far="node-2")
+    addresses = {"a": ("172.31.0.170", "fd00:31::170"), "b": ("172.31.0.171", "fd00:31::171")}
+    ranges = [{"start": ip, "end": ip} for ips in addresses.values() for ip in ips]
+    cluster.apply([document("ExternalIPPool", cluster.name, {"ipRanges": ranges, **selecting("node-1")})])
+    clients = {pod.node: [cluster.steady(pod, ip) for ip in SERVERS] for pod in (near, far)}
+
+    def wait_until_seen_as(node, ips):
+        for ask, ip in zip(clients[node], ips, strict=True):
+            wait_for_answers([ask], ip)
+
+    wait_until_seen_as("node-1", NODE_1)
+    for name, ips in addresses.items():
+        for version, ip in zip((4, 6), ips, strict=True):
+            spec = {"appliedTo": {"podSelector": {"matchLabels": {"egress": name}}}, "egressIP": ip}
+            cluster.apply([document("Egress", f"{name}{version}", spec | {"externalIPPool": cluster.name})])
+
+    for name, ips in addresses.items():
+        for pod in (near, far):
+            cluster.label(pod, egress=name)
+            wait_until_seen_as(pod.node, ips)
+
+    streams = [cluster.open(near, "outside", ip, TCP) for ip in SERVERS]
+    cluster.label(near, egress=None)
+    wait_until_seen_as("node-1", NODE_1)
+    for sock, _ in streams:
+        assert_reset(sock)
+
+    cluster.label(near, egress="a")
+    wait_until_seen_as("node-1", addresses["a"])
+    with cluster.without_agent("node-1"):
+        for name in ("a4", "a6"):
+            cluster.call(lambda api, name=name: api.delete(EGRESSES.path(name)))
+    wait_until_seen_as("node-1", NODE_1)
+
+
+def test_peers_of_a_deleted_pod_are_reset_and_its_successor_inherits_nothing(cluster):
+    near, far, old = cluster.add_pods(near="node-1", far="node-2", old="node-1")
+    selector = {"podSelector": {"matchLabels": old.labels}}
+    only_old = {"podSelector": {"matchLabels": far.labels}, "ingress": [{"from": [selector]}]}
+    closed = {"podSelector": {"matchLabels": {cluster.name: "closed"}}, "policyTypes": ["Ingress"]}
+    for name, spec in (("only-old", only_old), ("closed", closed)):
+        cluster.apply([document("NetworkPolicy", name, spec) | {"apiVersion": "networking.k8s.io/v1"}])
+    ends = list(itertools.product((near, far), old.ips))
+    streams = [cluster.open(client, old, ip, TCP) for client, ip in ends]
+    inbound = [cluster.open(client, old, ip, UDP) for client, ip in ends]
+    outbound = [cluster.open(old, far, ip, UDP) for ip in far.ips]
+    names = {
+        sock: (sock.getsockname()[:2], sock.getpeername()[:2]) for pair in inbound + outbound for sock in pair
+    }
+
+    cluster.delete_pod(old)
+    for sock, _ in streams:
+        assert_reset(sock)
+
+    node = cluster.lab.directory.node("node-1")
+    wait_until(lambda: not list(node.cni.rglob(old.ips[0])), "the address is released", timeout=TIMEOUT)
+    with cluster.without_agent("node-1"):
+        (node.run / "fresh-addresses.json").unlink(missing_ok=True)
+        for path, ip in zip(sorted(node.cni.rglob("last_reserved_ip.*")), old.ips, strict=True):
+            path.write_text(str(ip_address(ip) - 1))
+    (new,) = cluster.add_pods(closed="node-1")
+    assert new.ips == old.ips
+
+    def successor(sock):
+        own, peer = names[sock]
+        replacement = cluster.socket(new, own[0], UDP)
+        replacement.bind(own)
+        replacement.connect(peer)
+        return replacement
+
+    inherited = [(client, successor(server)) for client, server in inbound]
+    inherited += [(successor(client), server) for client, server in outbound]
+    for client, _ in inherited:
+        with suppress(OSError):
+            client.send(b"inherit")
+    assert not [server for _, server in inherited if is_readable(server)]
+
+
+def ping(sock, ip, sequence):
+    """Send an echo request with the socket's one ID, and return whether a reply arrives."""
+    sock.sendto(struct.pack("!BBHHH", 128 if ":" in ip else 8, 0, 0, 0, sequence), (ip, 0))
+    while is_readable(sock):
+        if sock.recv(100)[6:8] == sequence.to_bytes(2):
+            return True
+    return False
+
+
+def test_quarantine_ends_the_connections_that_it_denies_and_no_others(cluster):
+    suspect, near, far, forensics = cluster.add_pods(
+        suspect="node-1", near="node-1", far="node-2", forensics="node-2"
+    )
+    port = fresh_port()
+    spec = cluster.service("suspect", port, selector=suspect.labels, type="NodePort")
+    node_ports = {TCP: spec["ports"][0]["nodePort"], UDP: spec["ports"][1]["nodePort"]}
+    backend = cluster.service("backend", port, selector=far.labels)["clusterIPs"]
+    denied, kept = [], []
+    for family, kind in itertools.product((0, 1), (TCP, UDP)):
+        own = suspect.ips[family]
+        for peer in (near, far):
+            denied += [
+                cluster.open(peer, suspect, own, kind),
+                cluster.open(suspect, peer, peer.ips[family], kind),
+            ]
+        denied.append(cluster.open(suspect, "outside", SERVERS[family], kind))
+        denied.append(cluster.open(suspect, far, backend[family], kind, port))
+        denied.append(cluster.open(far, suspect, spec["clusterIPs"][family], kind, port))
+        denied.append(cluster.open("outside", suspect, NODE_1[family], kind, node_ports[kind], port))
+        kept += [cluster.open(client, suspect, own, kind) for client in (forensics, "node-1")]
+        kept.append(cluster.open(near, far, far.ips[family], kind))
+    with inside(suspect.netns), open("/proc/sys/net/ipv4/ping_group_range", "w") as groups:
+        groups.write("0 0")
+    pings = {ip: cluster.socket(suspect, ip, UDP, 58 if ":" in ip else 1) for ip in far.ips}
+    sequence = itertools.count(1)
+    assert all(ping(sock, ip, next(sequence)) for ip, sock in pings.items())
+    rules = {
+        "priority": 1,
+        "tier": "emergency",
+        "appliedTo": [{"podSelector": {"matchLabels": {"quarantine": "yes"}}}],
+        "ingress": [
+            {"action": "Allow", "from": [{"podSelector": {"matchLabels": forensics.labels}}]},
+            {"action": "Drop"},
+        ],
+        "egress": [{"action": "Drop"}],
+    }
+
+    cluster.policy("ClusterNetworkPolicy", cluster.name, {}, **rules)
+    cluster.label(suspect, quarantine="yes")
+    wait_for_answers([lambda: cluster.fresh(near, suspect.ips[0])], "")
+    wait_for_scan(cluster, near, far)
+    exchange(denied + kept)
+
+    cluster.policy("ClusterNetworkPolicy", cluster.name, END, **rules)
+    assert_ended(denied)
+    for client, server in denied:
+        if client.type == TCP and server.getsockname()[0] in suspect.ips:
+            assert_reset(server)
+    assert not any(ping(sock, ip, next(sequence)) for ip, sock in pings.items())
+    exchange(kept)
+
+    with cluster.without_agent("node-1"):
+        datagrams = [pair for pair in denied if pair[0].type == UDP]
+        assert passing(datagrams) == set()
+    wait_for_scan(cluster, near, far)
+    assert passing(datagrams) == set()
+
+    cluster.label(suspect, quarantine=None)
+    for ip, sock in pings.items():
+        wait_until(lambda ip=ip, sock=sock: ping(sock, ip, next(sequence)), timeout=TIMEOUT)
+    exchange(datagrams + kept)
+
+
+def test_kubernetes_policy_ends_only_the_connections_in_its_direction(cluster):
+    server, peer = cluster.add_pods(server="node-1", peer="node-2")
+    ends = list(itertools.product((0, 1), (TCP, UDP)))
+    inbound = [cluster.open(peer, server, server.ips[family], kind) for family, kind in ends]
+    outbound = [cluster.open(server, peer, peer.ips[family], kind) for family, kind in ends]
+    isolation = document("NetworkPolicy", cluster.name, {"podSelector": {"matchLabels": server.labels}})
+    isolation["metadata"]["annotations"] = END
+
+    cluster.apply([isolation | {"apiVersion": "networking.k8s.io/v1"}])
+
+    assert_ended(inbound)
+    exchange(outbound)
