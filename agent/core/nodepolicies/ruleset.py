@@ -5,12 +5,14 @@
     chain staged-…  the same, including staged rules: counts and logs, but accepts everything
     chain rule-N    the alternatives of a rule that has several ports or protocols
     chain refuse    the Reject action; sends a reset, because TCP over IPv6 reacts slowly to ICMP
+    chain open-…    only with rules that end connections; see `_open_connection_chains`
     set rule-N-V    a rule's peer addresses (IPvV), which change as Pods come and go
 
 CIDRs are inline, because they change only with the rule.
 
 Established and related traffic, loopback, IPv6 neighbor discovery and Antrea's own traffic (``exceptions``)
 are exempt. Upstream does not exempt neighbor discovery, so there a drop-all rule breaks IPv6 to the Node.
+Only rules with ``ends_connections`` apply to established traffic.
 
 User-supplied names, labels and protocols are sanitized so that they cannot break out of a string.
 """
@@ -20,7 +22,7 @@ from __future__ import annotations
 import ipaddress
 import itertools
 import re
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 
 import msgspec
 
@@ -33,6 +35,7 @@ LONGEST_COMMENT = 127
 _ODD = re.compile(r"[^A-Za-z0-9 .,_:/-]")
 
 NEIGHBORS = "nd-router-solicit, nd-router-advert, nd-neighbor-solicit, nd-neighbor-advert"
+ESTABLISHED_REPLIES = "ct state established ct direction reply"
 
 _CHAINS = {
     Direction.INGRESS: ("ingress", "input", "iifname", "saddr"),
@@ -45,6 +48,16 @@ _REFUSE = (
     "    reject",
     "  }",
 )
+_END = (
+    "  chain open-end {",
+    "    meta l4proto tcp reject with tcp reset",
+    "    drop",
+    "  }",
+)
+_OPEN_VERDICTS = {**_VERDICTS, Action.DROP: "jump open-end"}
+_OPPOSITE = {Direction.INGRESS: Direction.EGRESS, Direction.EGRESS: Direction.INGRESS}
+# The types of the requests that conntrack tracks, with those of their replies.
+_ICMP_REPLIES = {"icmp": {8: 0, 13: 14, 15: 16, 17: 18}, "icmpv6": {128: 129, 139: 140}}
 _FAMILIES = ((4, "ip", "ipv4"), (6, "ip6", "ipv6"))
 _PORTS = ("tcp", "udp", "sctp")
 
@@ -106,6 +119,7 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
     """Render the rules deterministically, omitting those without peers. Packets that match ``exceptions``
     bypass all rules.
     """
+    exceptions = tuple(exceptions)
     ordered = sorted(rules, key=lambda rule: (rule.precedence, rule.id))
     lines: list[str] = []
     sets: dict[str, Set[str]] = {}
@@ -136,17 +150,96 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
                 "  }",
             ]
             counters += in_core
+    lines += _open_connection_chains(ordered, exceptions, sets)
     if any(_VERDICTS[Action.REJECT] in line for line in lines):
         lines = [*_REFUSE, *lines]
     return Ruleset("".join(f"{line}\n" for line in lines), sets, tuple(counters))
 
 
+def for_replies(match: str) -> str:
+    """Return an nftables match with source and destination ports exchanged."""
+    return re.sub(r"\b[sd]port\b", lambda port: "sport" if port[0] == "dport" else "dport", match)
+
+
+def _open_connection_chains(
+    ordered: Sequence[PolicyRule], exceptions: Sequence[str], sets: dict[str, Set[str]]
+) -> list[str]:
+    """Return the chains that check each packet of an open connection as if that connection were new.
+
+    They have the Allow rules and the rules that end connections, and neither count nor log. Replies are
+    checked by the rules of the opposite hook, with source and destination exchanged. These are the same
+    addresses and ports that the first packet had at its hook, also with NAT.
+
+    After a reset, conntrack soon deletes the entry, and takes the next packet for the first of a connection.
+    So a TCP connection that begins without a SYN is checked in both directions. Otherwise a peer could ignore
+    the reset and continue.
+    """
+    lines: list[str] = []
+    checked: set[Direction] = set()
+    for direction, (name, *_) in _CHAINS.items():
+        rules = [
+            (number, rule)
+            for number, rule in enumerate(ordered)
+            if rule.direction is direction
+            and not rule.staged
+            and (rule.ends_connections or rule.action is Action.ALLOW)
+        ]
+        while rules and rules[-1][1].action is Action.ALLOW:
+            rules.pop()
+        if not rules:
+            continue
+        checked.add(direction)
+        for reply, prefix in ((False, "open-"), (True, "open-reply-")):
+            core = [f"    {for_replies(exception)} accept" for exception in exceptions if reply]
+            for number, rule in rules:
+                assert rule.action is not None
+                then = [_OPEN_VERDICTS[rule.action]]
+                entries, chain = _rule(rule, f"rule-{number}", then, sets, prefix, reply)
+                core += entries
+                lines += chain
+            lines += [f"  chain {prefix}{name} {{", *core, "  }"]
+    if not checked:
+        return []
+    without_syn = "ct state new tcp flags & syn == 0"
+    for direction, (name, hook, device, _) in _CHAINS.items():
+        opposite = _OPPOSITE[direction]
+        replies = f"goto open-reply-{_CHAINS[opposite][0]}" if opposite in checked else "accept"
+        core = [
+            f'{device} "lo" accept',
+            "ct status expected accept",  # it began as related traffic
+            f"{ESTABLISHED_REPLIES} {replies}",
+            *(f"{exception} accept" for exception in exceptions),
+        ]
+        if opposite in checked:
+            core.append(f"{without_syn} jump open-reply-{_CHAINS[opposite][0]}")
+        if direction in checked:
+            core += [f"{packets} goto open-{name}" for packets in ("ct state established", without_syn)]
+        lines += [
+            f"  chain open-{hook} {{",
+            f"    type filter hook {hook} priority filter - 2; policy accept;",
+            *(f"    {line}" for line in core),
+            "  }",
+        ]
+    return [*_END, *lines]
+
+
 def _rule(
-    rule: PolicyRule, name: str, then: list[str], sets: dict[str, Set[str]]
+    rule: PolicyRule,
+    name: str,
+    then: list[str],
+    sets: dict[str, Set[str]],
+    prefix: str = "",
+    reply: bool = False,
 ) -> tuple[list[str], list[str]]:
-    """Return the rule's lines for the main chain, and its own chain if any. Add its IPs to ``sets``."""
-    places = _peer_matches(rule, name, sets)
-    services = [match for service in rule.services for match in _matches(service)] or [""]
+    """Return the rule's lines for the main chain, and its own chain if any. Add its IPs to ``sets``.
+
+    ``prefix`` is for the name of that chain. With ``reply``, match the replies to the rule's traffic.
+    """
+    places = _peer_matches(rule, name, sets, reply)
+    services = [match for each in rule.services for match in _matches(each, reply)] if rule.services else [""]
+    if not services:
+        return [], []
+    name = prefix + name
     chain: list[str] = []
     if places and len(services) > 1:
         chain = [f"  chain {name} {{", *(f"    {one}{each}" for one in services for each in then), "  }"]
@@ -170,10 +263,10 @@ def _statements(rule: PolicyRule) -> list[str]:
     return [f'limit rate {LOGS_PER_SECOND}/second log prefix "{prefix}"', verdict]
 
 
-def _peer_matches(rule: PolicyRule, name: str, sets: dict[str, Set[str]]) -> list[str]:
+def _peer_matches(rule: PolicyRule, name: str, sets: dict[str, Set[str]], reply: bool) -> list[str]:
     """Return alternative matches that together cover the rule's peer addresses."""
     peers = rule.sources if rule.direction is Direction.INGRESS else rule.destinations
-    side = _CHAINS[rule.direction][3]
+    side = _CHAINS[_OPPOSITE[rule.direction] if reply else rule.direction][3]
     found: list[str] = []
     for version, family, protocol in _FAMILIES:
         networks: list[IPNetwork] = []
@@ -201,7 +294,7 @@ def _type(name: str) -> str:
     return "ip saddr" if name.endswith("-4") else "ip6 saddr"
 
 
-def _matches(service: ServicePort) -> list[str]:
+def _matches(service: ServicePort, reply: bool) -> list[str]:
     """Return the matches for one port entry. As in Pod flows, an unknown protocol is treated as TCP, and ICMP
     types and codes apply to both IP families.
     """
@@ -209,12 +302,13 @@ def _matches(service: ServicePort) -> list[str]:
         return [""]
     protocol = service.protocol.lower()
     if protocol in ("icmp", "icmpv6"):
-        return _icmp(service)
+        return _icmp(service, reply)
     if protocol not in _PORTS:
         protocol = "tcp"
     source = _ports(protocol, "sport", service.src_port, service.src_end_port)
     target = _ports(protocol, "dport", service.port, service.end_port)
-    return [f"{source}{target}" or f"meta l4proto {protocol} "]
+    match = f"{source}{target}" or f"meta l4proto {protocol} "
+    return [for_replies(match) if reply else match]
 
 
 def _ports(protocol: str, side: str, first: int | None, last: int | None) -> str:
@@ -223,12 +317,17 @@ def _ports(protocol: str, side: str, first: int | None, last: int | None) -> str
     return f"{protocol} {side} {first} " if last is None else f"{protocol} {side} {first}-{last} "
 
 
-def _icmp(service: ServicePort) -> list[str]:
-    numbers = (("type", service.icmp_type), ("code", service.icmp_code))
-    given = [(name, number) for name, number in numbers if number is not None]
-    if not given:
+def _icmp(service: ServicePort, reply: bool) -> list[str]:
+    if service.icmp_type is None and service.icmp_code is None:
         return ["meta l4proto { icmp, ipv6-icmp } "]
-    return ["".join(f"{family} {name} {number} " for name, number in given) for family in ("icmp", "icmpv6")]
+    found = []
+    for family, replies in _ICMP_REPLIES.items():
+        kind = service.icmp_type
+        if reply and kind is not None and (kind := replies.get(kind)) is None:
+            continue
+        numbers = (("type", kind), ("code", service.icmp_code))
+        found.append("".join(f"{family} {name} {number} " for name, number in numbers if number is not None))
+    return found
 
 
 def _plain(text: str) -> str:

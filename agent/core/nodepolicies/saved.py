@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from agent.core.nodepolicies.ruleset import ESTABLISHED_REPLIES, for_replies
 from agent.host.nft import NftError, Table
 from runtime import log
 from runtime.backoff import Backoff
@@ -172,7 +173,11 @@ class SavedPolicies:
 
         def add(chain: re.Match[str]) -> str:
             head, hook, rules = chain.groups()
-            lines = (f"    {match} accept\n" for match in self._exemptions.get(hook, ()))
+            matches = list(self._exemptions.get(hook, ()))
+            if ESTABLISHED_REPLIES in rules:  # the chain also checks the replies to the other hook's traffic
+                others = self._exemptions.get("output" if hook == "input" else "input", ())
+                matches += [f"{ESTABLISHED_REPLIES} {for_replies(match)}" for match in others]
+            lines = (f"    {match} accept\n" for match in matches)
             return head + "".join(line for line in lines if line not in rules) + rules
 
         return _BASE_CHAIN.sub(add, script)

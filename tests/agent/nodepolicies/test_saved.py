@@ -10,6 +10,7 @@ import socket
 import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -161,8 +162,11 @@ async def test_a_node_that_drops_everything_gets_addresses_and_reaches_antrea(
 
 @pytest.mark.lab
 @pytest.mark.parametrize("version", [4, 6])
-async def test_the_agent_exempts_the_api_and_the_ports_of_its_new_settings(node: Node, version: int) -> None:
-    await node.save_and_reboot(*DROP_ALL)
+@pytest.mark.parametrize("ends_connections", [False, True])
+async def test_the_agent_exempts_the_api_and_the_ports_of_its_new_settings(
+    node: Node, version: int, ends_connections: bool
+) -> None:
+    await node.save_and_reboot(*(replace(rule, ends_connections=ends_connections) for rule in DROP_ALL))
     cluster_ip = "198.51.100.1" if version == 4 else "2001:db8:1::1"
     family, server = ("ip", "192.0.2.2") if version == 4 else ("ip6", "[2001:db8::2]")
     run = node.hosts["node"].namespace.run

@@ -49,6 +49,7 @@ RULE = into(
     peers=["10.1.0.0/16", "10.3.0.0/16", *map(str, ADDRESSES)],
 )  # fmt: skip
 POLICIES = ruleset([replace(RULE, enable_logging=True)])
+ENDING = ruleset([replace(RULE, ends_connections=True)], ["udp dport 6081"])
 
 
 @pytest.fixture
@@ -66,6 +67,7 @@ def table_bodies():
         yield "inet", guard.ruleset(NODE.tunnels, unencrypted, "gw", [*PEERS, *NODE.pod_cidrs], ADDRESSES)
     endpoints = [Endpoint("a/b", ip, protocol, 80) for ip in ADDRESSES for protocol in ("tcp", "udp")]
     yield "inet", nodeportlocal.chains({each: port for port, each in enumerate(endpoints, 61000)})
+    yield "inet", ENDING.text()
     yield "inet", failover_chains(ADDRESSES, "gw", 6081)
     yield "inet", ResetGuard(6081)._chains(ADDRESSES)
     yield "ip", multicast.chains(NODE, "eth0", ["eth0", "eth1"], ["eth0"], [0xE1000001, 0xE1000003])
