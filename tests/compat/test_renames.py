@@ -61,6 +61,7 @@ for module_name, names in NAMES.items():
 MAY_USE_OLD_NAMES = (
     "compat/",
     "tests/compat/",
+    "tests/computation/test_open_connections.py",
     "tests/computation/test_staged.py",
     *(f"benchmarks/{name}" for name in FROM_CHECKOUT),
 )
