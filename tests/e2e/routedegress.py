@@ -1,30 +1,37 @@
-"""Checks of Egress with noEncap, for both datapaths.
+"""Checks of Egress with noEncap and hybrid, for both datapaths.
 
 They need a dual-stack lab in which Nodes 1 and 3 share a subnet, and Node 2 is behind a router.
 """
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 
 from client.resources import EGRESSES, GROUP_EVENTS
 from lab import pods
-from lab.addressing import OUTSIDE
+from lab.addressing import OUTSIDE, routers
 from lab.handle import Lab
 from lab.inventory import LabPod
 from lab.nodes import netns
 from tests.e2e.egress_lists import LOST, sources
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, is_readable
 from tests.e2e.requests import run
+from tests.support.kubeproxy import kube_proxy_in_lab
+from tests.support.patience import stretched
 from tests.support.podnet import inside
+from tests.support.ports import fresh_port
 from tests.support.waiting import wait_until
 
 MTU, TUNNEL_MTU = 1600, 1530
 _IP_MTU = 14
+_FIREWALL = """table inet rejecting { chain forward { type filter hook forward priority -1;
+    tcp dport 7 reject with tcp reset; udp dport 7 reject with icmpx type admin-prohibited; }; }"""
 
 
 def route_mtu(pod: LabPod) -> int:
@@ -89,6 +96,45 @@ def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
             run(egress.pods[0].netns, f"ip route replace default via {gateway}")
         assert route_mtu(egress.pods[0]) == MTU
         transfer(egress, TCP)
+
+
+def _error_of(pod: LabPod, address: str, port: int, kind: int, size: int = 1) -> int | None:
+    """Return the error that a new connection's first packet causes, or None if there is no response."""
+    with inside(pod.netns):
+        sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, kind)
+    with sock:
+        sock.settimeout(stretched(2))
+        try:
+            sock.connect((address, port))
+            sock.send(bytes(size))
+            sock.recv(1)
+        except OSError as error:
+            return error.errno
+    return 0
+
+
+def check_packets_of_the_egress_node(lab: Lab) -> None:
+    """Node 1 has the Egress IPs, a narrow route and a firewall. Node 3 has the Pod and runs kube-proxy."""
+    node = str(lab.node_netns("node-1"))
+    with MovingEgress(lab, "narrow", ["172.31.0.152", "fd00:31::152"]) as egress:
+        egress.enter_context(kube_proxy_in_lab(lab, "node-3"))
+        egress.create("node-1")
+        pod = next(pod for pod in egress.pods if pod.node == "node-3")
+        run(node, f"nft '{_FIREWALL}'")
+        egress.callback(run, node, "nft delete table inet rejecting")
+        for version, egress_ip, router in zip((4, 6), egress.addresses, routers(0, "dual"), strict=True):
+            server, flush = OUTSIDE[version], f"ip -{version} route flush cache"
+            run(node, f"ip route add {server} via {router.partition('/')[0]} mtu lock 1300")
+            egress.callback(run, node, f"ip route del {server}")
+            send_stream(*egress.connect_from(pod, server, TCP, fresh_port()))
+            run(pod.netns, flush)
+            for packet, error in (
+                ((server, 80, UDP, 1400), errno.EMSGSIZE),
+                ((server, 7, UDP), errno.EHOSTUNREACH if version == 4 else errno.EACCES),
+                ((server, 7, TCP), errno.ECONNREFUSED),
+                ((egress_ip, 7, TCP), errno.ECONNREFUSED),
+            ):
+                wait_until(partial(_error_of, pod, *packet), equals=error, timeout=20)
 
 
 def _check_strict_drop(egress: MovingEgress) -> None:

@@ -227,6 +227,10 @@ def nodes_addresses(arena: Arena) -> list[str]:
     return list(arena.lab.status()["nodes"][0]["addresses"])
 
 
+def test_errors_and_resets_of_the_egress_node_reach_a_pod_behind_kube_proxy(lab: Lab, mode: str) -> None:
+    routedegress.check_packets_of_the_egress_node(lab)
+
+
 async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
     lab = arena.lab
     before: dict[str, list[str]] = {}

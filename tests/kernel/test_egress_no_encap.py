@@ -1,4 +1,4 @@
-"""Egress with noEncap, through the kernel's tunnels."""
+"""Egress with noEncap and hybrid, through the kernel's tunnels."""
 
 from __future__ import annotations
 
@@ -25,6 +25,14 @@ def test_egress_serves_old_and_new_pods_and_moves(cluster: Cluster) -> None:
     cluster.configure(featureGates={"Egress": False})
     assert routedegress.route_mtu(cluster.a) == routedegress.MTU
     routedegress.check_egress(cluster.lab, cluster.configure)
+
+
+@pytest.mark.parametrize("mode", ["hybrid", "noEncap"])
+def test_errors_and_resets_of_the_egress_node_reach_a_pod_behind_kube_proxy(
+    cluster: Cluster, mode: str
+) -> None:
+    cluster.configure(trafficEncapMode=mode)
+    routedegress.check_packets_of_the_egress_node(cluster.lab)
 
 
 def test_node_without_a_tunnel_runs_and_leaves_egresses_to_others(cluster: Cluster) -> None:

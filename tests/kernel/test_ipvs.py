@@ -8,21 +8,19 @@ policies for Nodes see the packet as it came, with the client's address and the 
 from __future__ import annotations
 
 import socket
-import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
-import yaml
 
 from agent.core.nodepolicies.enforcement import remove_table
 from agent.net.model import Action, ServicePort
 from tests.agent.hostips.segment import Segment, addresses_of, node_config, wanted
 from tests.agent.nodepolicies.test_packets import enforce, into, of
 from tests.agent.policies.support import Datapath
-from tests.kubernetes import binaries
 from tests.lab.api.process import LabApi
+from tests.support.kubeproxy import kube_proxy
 from tests.support.ovs import Namespace
 from tests.support.podnet import inside
 from tests.support.waiting import eventually
@@ -47,8 +45,9 @@ def node(tmp_path: Path) -> Iterator[Namespace]:
             endpoint = socket.create_server((NODE, PORT))
             api.start()
             furnish(api)
+        kubeconfig = tmp_path / "api" / "kubeconfig"
         try:
-            with endpoint, kube_proxy(node, tmp_path):
+            with endpoint, kube_proxy(node.path, "n1", kubeconfig, mode="ipvs", ipvs={"strictARP": True}):
                 yield node
         finally:
             api.stop()
@@ -71,35 +70,6 @@ def furnish(api: LabApi) -> None:
         "ports": [{"port": PORT, "protocol": "TCP", "name": ""}],
     }
     api.create("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", endpoints)
-
-
-@contextmanager
-def kube_proxy(node: Namespace, directory: Path) -> Iterator[None]:
-    """As clusters run it, but for the limits of connection tracking, which are the machine's."""
-    configuration = {
-        "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
-        "kind": "KubeProxyConfiguration",
-        "mode": "ipvs",
-        "ipvs": {"strictARP": True},
-        "clientConnection": {"kubeconfig": str(directory / "api" / "kubeconfig")},
-        "hostnameOverride": "n1",
-        "conntrack": {"maxPerCore": 0, "tcpCloseWaitTimeout": "0s", "tcpEstablishedTimeout": "0s"},
-    }
-    (directory / "kube-proxy.conf").write_text(yaml.safe_dump(configuration))
-    program = binaries.find("kube-proxy")
-    if program is None:
-        pytest.skip(
-            "kube-proxy could be neither fetched nor built; KUBEBUILDER_ASSETS may name its directory"
-        )
-    command = [str(program), f"--config={directory / 'kube-proxy.conf'}"]
-    with open(directory / "kube-proxy.log", "wb") as log:
-        process = subprocess.Popen(node.command(*command), stdout=log, stderr=log)
-    try:
-        yield
-    finally:
-        process.terminate()
-        process.wait(10)
-        print((directory / "kube-proxy.log").read_text()[-4000:])
 
 
 def reaches(node: Namespace, client: str) -> bool:

@@ -5,6 +5,8 @@ the connection, so kube-proxy, a firewall or strict reverse path filtering would
 
     reply ─▶ mark ─▶ routing table 141 ─▶ a virtual next hop on antrea-gw0 ─▶ OVS: tunnel to the Pod's Node
 
+Replies include the packets that this Node itself sends for a connection, such as ICMP errors and resets.
+
 With noEncap, the gateway's MTU leaves no room for the tunnel's header, so the route has the tunnel's MTU.
 """
 
@@ -59,6 +61,12 @@ def chains(node: NodeConfig) -> str:
         f"    {marked} ct direction reply {'ip' if cidr.version == 4 else 'ip6'} daddr != {cidr} {mark}\n"
         for cidr in node.pod_cidrs
     )
+    # The host's own errors may still be addressed to the Egress IP, so only conntrack knows the Pod.
+    own = "".join(
+        f"    {marked} ct direction reply "
+        f"ct original {'ip' if cidr.version == 4 else 'ip6'} saddr != {cidr} {mark}\n"
+        for cidr in node.pod_cidrs
+    )
     # For Pods whose routes the agent cannot limit, such as those with a network stack of their own.
     clamps = "".join(
         f"    {marked} meta nfproto ipv{version} tcp flags & syn != 0 "
@@ -74,8 +82,11 @@ def chains(node: NodeConfig) -> str:
     type filter hook prerouting priority 100; policy accept;
     {marked} ct direction original {unmark}
 {replies}  }}
+  chain mark_own_replies {{
+    type route hook output priority mangle; policy accept;
+{own}  }}
   chain unmark_replies {{
-    type filter hook forward priority mangle; policy accept;
+    type filter hook postrouting priority mangle; policy accept;
     {marked} {unmark}
 {clamps}  }}
 """
