@@ -157,15 +157,13 @@ class NodeController:
     # Reconciliation.
 
     async def peers(self) -> dict[str, RemoteNode]:
-        """Return the desired peers by name; none in chained mode. If two Nodes' Pod CIDRs overlap, the one
-        installed first wins, and after a restart the older one.
-        """
+        """Return the desired peers by name; none in chained mode. The older Node wins an overlap of CIDRs."""
         peers: dict[str, RemoteNode] = {}
         if self.config.traffic_mode.chained:
             return peers
         facts, taken = dict(self._facts), sorted(map(_span, self.config.pod_cidrs))
-        order = sorted((name not in self._installed, node.created, name) for name, node in facts.items())
-        async for _, _, name in paced(order):
+        order = sorted((node.created, name) for name, node in facts.items())
+        async for _, name in paced(order):
             peer = facts[name].remote(facts.get(self.config.name)) if name != self.config.name else None
             if peer is None:
                 continue

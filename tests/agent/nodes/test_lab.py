@@ -202,6 +202,16 @@ def test_a_node_with_a_pod_cidr_in_use_gets_no_route(nodes: Pair, overlapping: s
     assert first.routes() == {("10.77.1.0/24", None), ("10.77.2.0/24", "10.77.2.1")}
 
 
+def test_the_older_node_gets_a_duplicate_pod_cidr_although_it_arrives_later(nodes: Pair) -> None:
+    first, _ = nodes
+    newer, older = node_object(3, "10.77.4.0/24"), node_object(4, "10.77.4.0/23")
+    newer["metadata"]["creationTimestamp"] = "2026-02-01T00:00:00Z"
+    older["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    for objects, cidr in (([newer], "10.77.4.0/24"), ([newer, older], "10.77.4.0/23")):
+        first.set_nodes([*OBJECTS, *objects])
+        assert {route for route in first.routes() if route[1] == "10.77.4.1"} == {(cidr, "10.77.4.1")}
+
+
 def test_tunnels_outlive_whatever_is_done_to_their_way_out(nodes: Pair) -> None:
     """vswitchd forgets flows, routes and neighbours when it dies; a firewall that starts takes all rules."""
     first, second = nodes
