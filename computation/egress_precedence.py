@@ -24,7 +24,7 @@ class Claim(NamedTuple):
     destinations: tuple[Destination, ...]
     strict: bool
     families: frozenset[int]  # the IP versions of its addresses
-    sticky: bool  # a Pod that uses it does not switch to an older Egress that is also sticky
+    sticky: bool = False  # has no effect; programs that were written for a release unpack it
 
     @classmethod
     def of(cls, egress: Egress) -> Claim:
@@ -36,7 +36,6 @@ class Claim(NamedTuple):
             parse_destinations(spec),
             spec.strict_enforcement,
             frozenset(ip_address(each.ip).version for each in granted_addresses(egress)),
-            spec.is_basic,
         )
 
     def candidate(self, version: int, usable: bool = True) -> Candidate:

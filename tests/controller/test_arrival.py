@@ -44,7 +44,7 @@ CASES = {
     "another CNI plugin": ({"egress": False}, [], NEAR, [NODE, OWN]),
     "an agent that does not tell": ({}, [egress()], NEAR, [EGRESS, NODE, OWN]),
     "Egress": (USUAL, [egress()], FAR, [EGRESS]),
-    "two Egresses": (USUAL, [egress(), egress("192.0.2.8")], FAR, [EGRESS, "192.0.2.8 of Egress 1"]),
+    "two Egresses": (USUAL, [egress(), egress("192.0.2.8")], FAR, [EGRESS]),
     "exceptCIDRs": ({**USUAL, "exceptCIDRs": ["192.0.2.0/24"]}, [egress()], NEAR, [NODE]),
     "other family": (USUAL, [egress("fd00::9")], NEAR, [NODE]),
     "empty pool": (USUAL, [egress("")], NEAR, [NODE]),

@@ -91,7 +91,7 @@ async def check_overruled(plane: ControlPlane) -> None:
         egress("all", podSelector={}), egress("bank", podSelector={"matchLabels": {"app": "b"}})
     )
     message = (await expect(bank="OlderEgress"))["bank"]["message"]
-    assert "Egress all (older) for 0.0.0.0/0. A Pod that already uses this Egress may keep it" in message
+    assert "Egress all (older) for 0.0.0.0/0. If" in message
     await plane.kube.patch(EGRESSES.path("bank", "", "status"), {"status": {"conditions": None}})
     await expect(bank="OlderEgress")
 

@@ -52,7 +52,7 @@ def test_an_older_egress_that_wins_no_address_is_not_named():
 
 def test_the_message_is_bounded_and_names_the_older_egress_first():
     claims = [claim("y"), claim("z"), *(claim(f"p{at}", f"10.{at}.0.0/16") for at in range(200))]
-    found = describe("z", find_losses(claims)["z"], {each.name: each for each in claims})
+    found = describe("z", find_losses(claims)["z"])
     assert found.reason == "OlderEgress"
     assert "to Egress y (older) for 0.0.0.0/0, Egress p0 (more specific) for 10.0.0.0/16" in found.message
     assert found.message.count("Egress") == MAX_NAMED

@@ -227,9 +227,23 @@ def assert_open_connections_lose_a_wrong_address(egress):
     exchange(map(reversed, bystanders))
 
 
+def assert_pods_return_to_the_older_egress(egress):
+    """The result must be that of a restarted agent, which has not seen the older Egress without a Node."""
+    egress.prepare()
+    for pool, ips in egress.ips.items():  # if they are of the same age, the name decides
+        for number, ip in enumerate(ips):
+            egress.add(f"{egress.name}-{pool}{number}", egressIP=ip, externalIPPool=f"{egress.name}-{pool}")
+    egress.wait_until_seen_as("a", "a")
+    egress.place("a", "no-such-node")
+    egress.wait_until_seen_as("b", "b")
+    egress.place("a", "node-1")
+    egress.wait_until_seen_as("a", "a")
+
+
 SCENARIOS = (
     assert_open_connections_lose_a_wrong_address,
     assert_connections_keep_their_address,
     assert_the_destination_decides,
     assert_services_and_policies_keep_the_address,
+    assert_pods_return_to_the_older_egress,
 )

@@ -301,7 +301,6 @@ class EgressController:
             lambda ip: self._marks.get(str(ip)),
             self._groups.egress_groups,
             self._interfaces.for_pod,
-            self._done.chosen,
             alive=all_nodes.members or self._pools.nodes,
             zones=self._pools.topology.zones,
             number_of=self._numbers.get_or_zero,

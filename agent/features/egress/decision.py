@@ -41,7 +41,7 @@ def decide(
     mark_of: Callable[[IPAddress], int],
     groups: Mapping[str, Collection[Pod]],
     interfaces: Callable[[str, str], Iterable[PodInterface]],
-    before: Mapping[Way, str],
+    before: Mapping[Way, str] | None = None,
     *,
     alive: Collection[str] = (),
     zones: Mapping[str, str] = MappingProxyType({}),
@@ -50,7 +50,7 @@ def decide(
     """Compute this Node's desired Egress state. A pool IP missing from ``places`` is assumed to be remote.
 
     ``egresses`` has one entry per address. ``subnets`` is keyed by pool, ``zones`` by Node. ``local`` has the
-    Node's IPs except those that the agent assigned. ``before`` is the previous ``Decision.chosen``.
+    Node's IPs except those that the agent assigned. ``before`` is deprecated and has no effect.
     ``mark_of`` may raise OverflowError.
     """
     decision = Decision()

@@ -66,9 +66,12 @@ class Egress(msgspec.Struct, frozen=True, gc=False):
 
 
 def by_address(egresses: Iterable[Egress]) -> dict[str, Egress]:
-    """Return one Egress for each address, by key. Addresses are placed, moved and reported one by one."""
+    """Return one Egress for each address, by key. Addresses are placed, moved and reported one by one.
+
+    The result is ordered oldest first, so that nothing depends on the order in which the Egresses arrived.
+    """
     found = {}
-    for egress in egresses:
+    for egress in sorted(egresses, key=lambda egress: egress.age):
         found[egress.key] = egress
         for address in egress.listed:
             text = "" if egress.status.is_refused(address) else address.ip

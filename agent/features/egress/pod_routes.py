@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import functools
+import warnings
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -46,10 +47,10 @@ class Router:
         addresses: dict[str, list[Egress]] = defaultdict(list)
         for egress in egresses:
             addresses[egress.name].append(egress)
-        self._egresses = {name: each[0] for name, each in addresses.items()}
+        self._names = list(addresses)
         self._candidates: dict[tuple[str, int], Candidate] = {}
         self._choices: dict[tuple[str, int], tuple[Choice, ...]] = {}
-        for name, egress in self._egresses.items():
+        for name, (egress, *_) in addresses.items():
             unallocated = not any(each.text for each in addresses[name])
             for version in EVERYWHERE:
                 keys = [each.key for each in addresses[name] if (ip := each.ip) and ip.version == version]
@@ -61,31 +62,24 @@ class Router:
                     self._choices[name, version] = _choices(ips, number_of if egress.listed else lambda _: 0)
 
     def tables(
-        self, groups: Mapping[str, Collection[Pod]], before: Mapping[Way, str]
+        self, groups: Mapping[str, Collection[Pod]], before: Mapping[Way, str] | None = None
     ) -> dict[Way, RoutingTable]:
-        """Return the Pods' routing tables. ``before`` names the Egress of each Pod's last default route."""
+        """Return the Pods' routing tables. ``before`` is deprecated and has no effect."""
+        if before is not None:
+            warnings.warn("The argument before is deprecated: omit it", DeprecationWarning, stacklevel=2)
         selecting: dict[Pod, list[str]] = defaultdict(list)
-        for name in self._egresses:
+        for name in self._names:
             for pod in groups[name]:
                 selecting[pod].append(name)
         table = functools.cache(self._table)
         return {
-            (pod, version): table(tuple(names), version, before.get((pod, version), ""))
+            (pod, version): table(tuple(names), version)
             for pod, names in sorted(selecting.items())
             for version in EVERYWHERE
         }
 
-    def _table(self, names: tuple[str, ...], version: int, previous: str) -> RoutingTable:
-        table = _routing_table(tuple(self._candidates[name, version] for name in names), version)
-        oldest = table.get(EVERYWHERE[version], "")
-        # As in upstream, a Pod keeps its Egress, so that editing an older one breaks no connections.
-        if (
-            previous in names
-            and (previous, version) in self._choices
-            and all(self._egresses[name].is_basic for name in (previous, oldest))
-        ):
-            return {prefix: previous if name == oldest else name for prefix, name in table.items()}
-        return table
+    def _table(self, names: tuple[str, ...], version: int) -> RoutingTable:
+        return _routing_table(tuple(self._candidates[name, version] for name in names), version)
 
     def routes(self, pod: PodInterface, table: RoutingTable) -> Iterator[PodEgress]:
         for prefix, name in table.items():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+import warnings
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final
@@ -30,8 +31,10 @@ MIN_INTERVAL: Final = 0.5  # seconds between two computations
 MAX_LOAD: Final = 0.05  # the share of time that the computations may take
 
 
-def describe(name: str, losses: Collection[Loss], claims: Mapping[str, Claim]) -> Condition:
+def describe(name: str, losses: Collection[Loss], claims: Mapping[str, Claim] | None = None) -> Condition:
     """Return the condition of an overruled Egress. Losses by age come first, as they are rarely intended."""
+    if claims is not None:
+        warnings.warn("The argument claims is deprecated: omit it", DeprecationWarning, stacklevel=2)
     named = sorted(losses, key=lambda each: (not each.by_age, each))[:MAX_NAMED]
     parts = [
         f"Egress {each.winner} ({'older' if each.by_age else 'more specific'}) for {each.cidr}"
@@ -39,8 +42,6 @@ def describe(name: str, losses: Collection[Loss], claims: Mapping[str, Claim]) -
     ]
     more = ", and more" if len(losses) > len(named) else ""
     message = f"For some or all of its Pods, precedence goes to {', '.join(parts)}{more}."
-    if claims[name].sticky and any(claims[each.winner].sticky for each in named):
-        message += " A Pod that already uses this Egress may keep it in place of an older one."
     message += " If this is not intended, change appliedTo or destinations."
     return condition(
         OVERRULED, True, "OlderEgress" if named[0].by_age else "MoreSpecificDestination", message
@@ -113,7 +114,7 @@ class OverruledReporter:
             for name, losses in found.items():
                 merged.setdefault(name, set()).update(losses)
         before = self._desired
-        self._desired = {name: describe(name, merged[name], self._claims) async for name in paced(merged)}
+        self._desired = {name: describe(name, merged[name]) async for name in paced(merged)}
         for name in {*edited, *before, *merged}:
             if name in edited or before.get(name) != self._desired.get(name):
                 self._writes.add(name)

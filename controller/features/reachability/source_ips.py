@@ -102,9 +102,7 @@ def _through_egress(
     refused = set(map(ip_address, (egresses[winner].status or EgressStatus()).cloud_refused_ips or ()))
     working = [ip for ip in working if ip not in refused]
     first, *others = [ip for ip in working if in_zone(nodes[ip])] or working or list(nodes)
-    # Only the agent knows whether the Pod has kept a newer Egress.
-    kept = {each.name: ip for each in claims if each.sticky for ip in usable[each.name]}
-    return found._replace(egresses=kept if winner in kept else {winner: first}, alternatives=tuple(others))
+    return found._replace(egresses={winner: first}, alternatives=tuple(others))
 
 
 def _usable_addresses(egress: Egress, version: int) -> dict[IPAddress, str]:

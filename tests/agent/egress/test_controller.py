@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from ipaddress import ip_address
 from typing import Any
 
 import pytest
 
 from agent.core.nodes.objects import EGRESS_LIMIT_ANNOTATION, REFUSED_ANNOTATION
+from agent.features.egress.inputs import by_address
 from agent.features.egress.model import Bandwidth, Subnet
 from runtime.loopclock import loop_time
 from tests.agent.egress.world import LOST, NAMES, OWN, World
@@ -272,17 +274,21 @@ async def test_a_subnet_is_only_for_addresses_of_its_family() -> None:
     assert world.hosts["node1"].links == {ip_address("1.1.1.1"): None}
 
 
-async def test_a_pod_keeps_its_egress_and_then_gets_the_oldest_of_the_others() -> None:
-    world = await world_with(POOLED)
-    for name, address, age in (("b", "1.1.1.21", 2), ("a", "1.1.1.11", 3), ("0", "1.1.1.5", 0)):
+@pytest.mark.parametrize("order", list(itertools.permutations("ab0")), ids="".join)
+async def test_a_pod_uses_its_oldest_egress_in_any_order_of_events(order: tuple[str, ...]) -> None:
+    world = await world_with()
+    egresses = {"0": ("1.1.1.5", 0), "b": ("1.1.1.21", 2), "a": ("1.1.1.11", 3)}
+    for name in order:
+        address, age = egresses[name]
         await world.egress(name, {**POOLED, "egressIP": address}, age=age, node1="pod1")
         await world.settle()
-    assert world.leaves()[0] == "1.1.1.1"
-    for gone, then in (("e", "1.1.1.5"), ("0", "1.1.1.21"), ("b", "1.1.1.11"), ("a", OWN)):
-        await world.delete(world.egresses, gone)
+    assert list(by_address(world.egresses.objects.values())) == list(egresses)
+    assert OWN not in world.seen["pod1"][1:]
+    for name, (address, _) in egresses.items():
+        assert world.leaves()[0] == address
+        await world.delete(world.egresses, name)
         await world.settle()
-        assert world.leaves()[0] == then
-    assert world.seen["pod1"] == [OWN, "1.1.1.1", "1.1.1.5", "1.1.1.21", "1.1.1.11", OWN]
+    assert world.seen["pod1"][-4:] == ["1.1.1.5", "1.1.1.21", "1.1.1.11", OWN]
 
 
 async def test_a_pod_has_an_egress_for_each_version_of_ip() -> None:
