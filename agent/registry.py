@@ -12,6 +12,7 @@ from agent.core.feature import Feature
 from agent.features.acceleration.feature import HostNetworkAcceleration
 from agent.features.antreaipam.feature import AntreaIPAM, Bridging
 from agent.features.bgp.feature import BGP
+from agent.features.conntracksettings.feature import ConntrackSettings
 from agent.features.earlypods.feature import EarlyPods
 from agent.features.egress.feature import Egress
 from agent.features.encryption.ipsec.feature import IPsec
@@ -55,6 +56,7 @@ FEATURES: tuple[type[Feature], ...] = (
     WireGuard,
     IPsec,
     AntreaProxy,
+    ConntrackSettings,
     Egress,
     Multicast,
     Multicluster,

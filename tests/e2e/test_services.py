@@ -18,6 +18,11 @@ from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.pods import pod
 from lab.probing import Prober
+from tests.e2e.conntracksettings import (
+    test_half_closed_connections_are_tracked_for_an_hour,
+    test_restarted_agent_raises_conntrack_timeouts_and_lowers_none,
+    test_userspace_conntrack_settings_are_only_raised_and_outlive_vswitchd,
+)
 from tests.e2e.hostdamage import test_what_somebody_takes_from_a_node_is_put_back
 from tests.e2e.servicelab import ServiceLab, conversations
 from tests.e2e.test_restarts import (
@@ -36,7 +41,12 @@ from tests.support.waiting import eventually
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 REFUSED, UNREACHABLE, LOST = "refused", "unreachable", "timeout"
-__all__ = ["test_what_somebody_takes_from_a_node_is_put_back"]
+__all__ = [
+    "test_half_closed_connections_are_tracked_for_an_hour",
+    "test_restarted_agent_raises_conntrack_timeouts_and_lowers_none",
+    "test_userspace_conntrack_settings_are_only_raised_and_outlive_vswitchd",
+    "test_what_somebody_takes_from_a_node_is_put_back",
+]
 
 NODE_IPS = {"node-1": ("172.31.0.1", "fd00:31::1"), "node-2": ("172.31.0.2", "fd00:31::2")}
 EXTERNAL = "203.0.113.7"  # somebody's outside of the cluster, who leads it to node-1

@@ -105,6 +105,30 @@ def set_other_config(wanted: Mapping[str, str | None]) -> Callable[[Any], BaseCo
     return _command(run)
 
 
+def raise_conntrack_timeouts(
+    datapath_type: str, zones: Sequence[int], minimums: Mapping[str, int]
+) -> Callable[[Any], BaseCommand]:
+    """Give each zone a timeout policy with at least these seconds, keeping higher and other timeouts."""
+
+    def run(api: Any, txn: Any) -> None:
+        root = next(iter(api.tables["Open_vSwitch"].rows.values()))
+        if (datapath := root.datapaths.get(datapath_type)) is None:
+            datapath = txn.insert(api.tables["Datapath"])
+            root.setkey("datapaths", datapath_type, datapath)
+        rows = dict(getattr(datapath, "ct_zones", {}))
+        for zone in zones:
+            if zone not in rows:
+                rows[zone] = txn.insert(api.tables["CT_Zone"])
+            if (policy := next(iter(getattr(rows[zone], "timeout_policy", ())), None)) is None:
+                policy = rows[zone].timeout_policy = txn.insert(api.tables["CT_Timeout_Policy"])
+            present = getattr(policy, "timeouts", {})
+            raised = {key: seconds for key, seconds in minimums.items() if present.get(key, 0) < seconds}
+            _set(policy, {"timeouts": present | raised})
+        _set(datapath, {"ct_zones": rows})
+
+    return _command(run)
+
+
 def ensure_port(
     bridge_name: str,
     name: str,

@@ -33,7 +33,10 @@ Row = dict[str, Any]
 """The watched columns of one row: sets are lists, maps are dicts, references are UUIDs, plus ``_uuid``."""
 
 COLUMNS: Mapping[str, tuple[str, ...]] = {
-    "Open_vSwitch": ("bridges", "external_ids", "other_config", "ovs_version"),
+    "Open_vSwitch": ("bridges", "datapaths", "external_ids", "other_config", "ovs_version"),
+    "Datapath": ("ct_zones",),
+    "CT_Zone": ("timeout_policy",),
+    "CT_Timeout_Policy": ("timeouts",),
     "Bridge": (
         "name",
         "ports",
@@ -117,7 +120,7 @@ def _copy(row: Any, table: str) -> Row:
             continue
         value = getattr(row, column, None)
         if isinstance(value, dict):
-            value = dict(value)
+            value = {key: getattr(item, "uuid", item) for key, item in value.items()}
         elif isinstance(value, list):
             value = [getattr(item, "uuid", item) for item in value]
         values[column] = value

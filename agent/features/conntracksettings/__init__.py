@@ -1,0 +1,1 @@
+"""With proxyAll, the conntrack timeouts and table size that kube-proxy would set."""
