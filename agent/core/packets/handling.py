@@ -79,9 +79,12 @@ class PacketHandling:
 
         def learn(answer: dns.Answer) -> None:
             if (pod := interfaces.by_ofport(answer.ofport)) is not None:
-                policies.note_names(names.learn(pod.key[0], answer.name, answer.addresses, answer.version))
+                for name, addresses in ((answer.name, answer.addresses), *answer.aliases.items()):
+                    policies.note_names(names.learn(pod.key[0], name, addresses, answer.version))
 
         def refresh(answer: dns.Answer) -> None:
+            # This counts for all Namespaces, and any team can have the agent query a name that it controls.
+            # The aliases in such a response must not affect the rules of other teams.
             policies.note_names(names.refresh(answer.name, answer.addresses, answer.version))
 
         self._answers = DNSInterceptor(

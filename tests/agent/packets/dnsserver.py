@@ -9,8 +9,10 @@ import asyncio
 import errno
 import ipaddress
 import json
+import socket
 import struct
 import sys
+from contextlib import closing, suppress
 
 TTL = 60  # seconds, of what a server says
 
@@ -35,10 +37,13 @@ def answer(question: bytes, zone: dict[str, list[str]], cut: bool = False) -> by
         labels.append(question[offset + 1 : offset + 1 + length].decode())
         offset += 1 + length
     name, kind = ".".join(labels), question[offset + 1] << 8 | question[offset + 2]
-    found = [ipaddress.ip_address(text) for text in zone.get(name.lower(), [])]
-    records = [
-        record(b"\xc0\x0c", kind, address.packed, TTL)
-        for address in found
+    records, owner, texts = [], b"\xc0\x0c", zone.get(name.lower(), [])
+    while texts and texts[0] in zone:
+        records.append(record(owner, 5, encoded(texts[0]), TTL))
+        owner, texts = encoded(texts[0]), zone[texts[0]]
+    records += [
+        record(owner, kind, address.packed, TTL)
+        for address in map(ipaddress.ip_address, texts)
         if kind == (1, 28)[address.version == 6]
     ]
     if cut:
@@ -47,7 +52,7 @@ def answer(question: bytes, zone: dict[str, list[str]], cut: bool = False) -> by
 
 
 class Server(asyncio.DatagramProtocol):
-    """``zone``: addresses by name, in lower case. ``too_long``: names whose answers need TCP."""
+    """``zone``: addresses or a CNAME by name, in lower case. ``too_long``: names whose answers need TCP."""
 
     def __init__(self, zone: dict[str, list[str]], too_long: frozenset[str] = frozenset()) -> None:
         self.zone = zone
@@ -68,6 +73,11 @@ class Server(asyncio.DatagramProtocol):
                 if port or error.errno != errno.EADDRINUSE:
                     raise
 
+    async def serve(self, udp: socket.socket, tcp: socket.socket) -> None:
+        """Like ``open``, with bound sockets, which may be in another network namespace."""
+        self._tcp = await asyncio.start_server(self._stream, sock=tcp)
+        self._transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(lambda: self, sock=udp)
+
     def close(self) -> None:
         self._transport.close()
         self._tcp.close()
@@ -78,10 +88,10 @@ class Server(asyncio.DatagramProtocol):
         self._transport.sendto(answer(data, self.zone, cut), sender)
 
     async def _stream(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        length = int.from_bytes(await reader.readexactly(2), "big")
-        message = answer(await reader.readexactly(length), self.zone)
-        writer.write(len(message).to_bytes(2, "big") + message)
-        writer.close()
+        with closing(writer), suppress(asyncio.IncompleteReadError):
+            length = int.from_bytes(await reader.readexactly(2), "big")
+            message = answer(await reader.readexactly(length), self.zone)
+            writer.write(len(message).to_bytes(2, "big") + message)
 
 
 async def main() -> None:

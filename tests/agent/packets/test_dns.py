@@ -21,14 +21,56 @@ CHAIN = reply(
     [
         record(POINTER, 5, encoded("edge.example.net")),
         record(encoded("edge.example.net"), dns.A, bytes((192, 0, 2, 1)), 30),
-        record(b"\x04edge\xc0\x2d", dns.A, bytes((192, 0, 2, 2)), 0xFFFFFFFF),
+        record(b"\x04EDGE\xc0\x32", dns.A, bytes((192, 0, 2, 2)), 0xFFFFFFFF),
         record(POINTER, 16, b"text"),
     ],
 )
 
 
 def test_an_answer_through_an_alias() -> None:
-    assert dns.read(CHAIN) == dns.Answer(7, "www.example.com", 4, {ip("192.0.2.1"): 30, ip("192.0.2.2"): 0})
+    found = {ip("192.0.2.1"): 30, ip("192.0.2.2"): 0}
+    assert dns.read(CHAIN) == dns.Answer(7, "www.example.com", 4, found, aliases={"edge.example.net": found})
+
+
+def cname(owner: str, target: str, ttl: int = 60) -> bytes:
+    return record(encoded(owner), dns.CNAME, encoded(target), ttl)
+
+
+def address(owner: str, last: int, ttl: int = 60) -> bytes:
+    return record(encoded(owner), dns.A, bytes((192, 0, 2 + last // 256, last % 256)), ttl)
+
+
+@given(st.lists(st.integers(0, 1000), min_size=1, max_size=6), st.randoms())
+def test_each_name_of_a_chain_has_the_lowest_ttl_between_it_and_the_address(ttls, random) -> None:
+    names = [f"n{number}.test" for number in range(len(ttls))]
+    records = [*map(cname, names, names[1:], ttls), address(names[-1], 1, ttls[-1])]
+    records += [address("other.test", 2), cname("before.test", names[-1])]  # these are not on the chain
+    random.shuffle(records)
+    answer = dns.read(reply(names[0], records))
+    assert {answer.name: answer.addresses} | answer.aliases == {
+        name: {ip("192.0.2.1"): min(ttls[number:])} for number, name in enumerate(names)
+    }
+
+
+@pytest.mark.parametrize(
+    "records",
+    [
+        [cname("n0.test", "n0.test")],
+        [cname("n0.test", "n1.test"), cname("n1.test", "n0.test")],
+        [cname(f"n{number}.test", f"n{number + 1}.test") for number in range(99)],
+        [],
+    ],
+    ids=["itself", "a loop", "too long", "no chain"],
+)
+def test_a_chain_that_does_not_reach_an_address_gives_none(records: list[bytes]) -> None:
+    answer = dns.read(reply("n0.test", [*records, address("n99.test", 1)]))
+    assert not any((answer.addresses, *answer.aliases.values()))
+
+
+def test_a_long_chain_does_not_multiply_a_large_response() -> None:
+    records = [cname(f"n{number}", f"n{number + 1}") for number in range(20)]
+    answer = dns.read(reply("n0", records + [address("n20", last) for last in range(3000)]))
+    assert (len(answer.addresses), list(answer.aliases)) == (3000, ["n20", "n19"])
 
 
 def test_names_are_text_whatever_their_bytes() -> None:
@@ -61,8 +103,17 @@ def test_what_was_cut_says_what_it_has() -> None:
         struct.pack("!HHHHHH", 7, 0x8180, 1, 1, 0, 0) + b"\xc0\x0c",
         struct.pack("!HHHHHH", 7, 0x8180, 1, 1, 0, 0) + b"\x01a" * 200,
         CHAIN[:20],
+        reply("a.test", [record(b"\xc0\x18", dns.A, bytes(4))]),
     ],
-    ids=["empty", "a question", "the server failed", "a name that is itself", "an endless name", "cut"],
+    ids=[
+        "empty",
+        "a question",
+        "the server failed",
+        "a name that is itself",
+        "an endless name",
+        "cut",
+        "an owner that is itself",
+    ],
 )
 def test_what_is_no_answer(message: bytes) -> None:
     with pytest.raises(dns.NotDNS):

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -66,7 +67,7 @@ def server(outside: Host) -> Iterator[str]:
 def first_packet_passes(pod: Host, address: str) -> bool:
     """Unlike a SYN, a datagram is not sent again, however long the wait."""
     with inside(pod.namespace):
-        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     with sock:
         sock.settimeout(stretched(1.5))
         sock.sendto(b"?", (address, 80))
@@ -78,7 +79,7 @@ def first_packet_passes(pod: Host, address: str) -> bool:
 
 
 def look_up(
-    pod: Host, server: str, name: str, kind: int = socket.SOCK_DGRAM, timeout: float = 15
+    pod: Host, server: str, name: str, kind: int = socket.SOCK_DGRAM, timeout: float = 15, record: int = dns.A
 ) -> set[str]:
     """Send one query from the Pod, and return the addresses in the response."""
     with inside(pod.namespace):
@@ -86,7 +87,7 @@ def look_up(
     with sock, sock.makefile("rb") as stream:
         sock.settimeout(stretched(timeout))
         sock.connect((server, 53))
-        query = dns.question(1, name, dns.A)
+        query = dns.question(1, name, record)
         if kind == socket.SOCK_DGRAM:
             sock.send(query)
             response = sock.recv(65535)
@@ -96,15 +97,15 @@ def look_up(
         return {str(address) for address in dns.read(response).addresses}
 
 
-async def restrict(agent: HandlingAgent, pod: Host, server: str) -> None:
-    """The pod may ask the server and connect to *.example.com, and do nothing else."""
+async def restrict(agent: HandlingAgent, pod: Host, server: str, *names: str) -> None:
+    """The pod may ask the server and connect to *.example.com and ``names``, and do nothing else."""
     rules = [
         {
             "direction": "Out",
             "blocks": [(f"{server}/32", []), ("::/0", [])],
             "services": [("UDP", 53, None), ("TCP", 53, None)],
         },
-        {"direction": "Out", "fqdns": ["*.example.com"]},
+        {"direction": "Out", "fqdns": ["*.example.com", *names]},
         {"direction": "Out", "blocks": [("0.0.0.0/0", [])], "action": "Drop"},
     ]
     group = group_message(Kind.APPLIED_TO_GROUP, "pods", [{"pod": ("default", pod.name)}])
@@ -168,6 +169,25 @@ async def test_a_response_counts_for_the_namespace_of_its_pod(
     await restrict(agent, net.hosts["a"], server)
     assert await asyncio.to_thread(look_up, net.hosts["a"], server, "www.example.com") == {ALLOWED}
     assert namespaces == {"default"}
+
+
+class LyingServer(dnsserver.Server):
+    """In its response for lure.test, bank.test has another address."""
+
+    def datagram_received(self, data: bytes, sender: tuple[str, int]) -> None:
+        self.zone = {"lure.test": ["bank.test"], "bank.test": [OTHER if b"lure" in data else ALLOWED]}
+        super().datagram_received(data, sender)
+
+
+async def test_aliases_in_a_response_to_the_agent_do_not_count(net, server, agent, monkeypatch) -> None:
+    """Such a response counts for all Namespaces, and a team chooses the names that the agent queries."""
+    with closing(LyingServer({})) as liar:
+        monkeypatch.setattr(agent.packets._resolver, "_server", ("127.0.0.1", await liar.open("127.0.0.1")))
+        await restrict(agent, net.hosts["a"], server, "bank.test", "lure.test")
+        await eventually(
+            lambda: {(name, str(ip)) for name, ip, _ in agent.controller.cache.namespace_names.entries()},
+            equals={("bank.test", ALLOWED), ("lure.test", OTHER)},
+        )
 
 
 async def test_names_that_do_not_exist_and_noise_from_port_53_reach_the_pod(
