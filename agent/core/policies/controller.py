@@ -21,7 +21,7 @@ from agent.core.policies.channel import ControllerChannel
 from agent.core.policies.disk import PolicyDisk
 from agent.core.policies.fqdn_cache import FQDNCache
 from agent.core.policies.groups import Object, patched
-from agent.core.policies.namefile import SHARED, NameFile
+from agent.core.policies.namefile import NameFile
 from agent.core.policies.objects import OF_POLICIES, ORDER, Kind
 from agent.core.policies.readiness import PolicyReadiness
 from agent.core.policies.reassignments import reassigned
@@ -85,6 +85,7 @@ class PolicyController:
         self.cache.backlog.rules_per_round = limits.rules_per_round
         self.cache.namespace_names.max_names = limits.fqdn_cache_names
         self.cache.namespace_names.max_addresses = limits.fqdn_cache_addresses
+        self.cache.namespace_names.on_learned = self._record_name
         self.disk = PolicyDisk(directory)
         self.watcher = Watcher(
             node,
@@ -167,11 +168,17 @@ class PolicyController:
     async def _restore_names(self) -> None:
         """Load the FQDN caches from disk. Declare the rules first: they decide which Namespaces have one."""
         async for namespace, name, addresses in paced(await asyncio.to_thread(self._name_file.load_scoped)):
-            if namespace == SHARED:
-                self.cache.mark(self.names.learn(name, addresses), ())
-            else:
-                self.cache.mark(self.cache.namespace_names.learn(namespace, name, addresses), ())
+            self.cache.mark(self.cache.namespace_names.restore(namespace, name, addresses), ())
+            self._save_names()  # this replaces the journal and any damaged file
         await self.reconciler.stage()
+
+    def _record_name(self, namespace: str, name: str, addresses: Mapping[IPAddress, float]) -> None:
+        if self._name_file.record(namespace, name, addresses):
+            self._save_names()
+
+    def _save_names(self) -> None:
+        self._names_changed = True
+        self._disk_loop.trigger()
 
     async def wait_for_state(self, timeout: float = FIRST_SYNC_TIMEOUT) -> bool:
         """Wait until the full set of policies is known, from disk or a controller. Return False on timeout.
@@ -346,8 +353,7 @@ class PolicyController:
     def note_names(self, concerned: set[str]) -> None:
         """Reconcile these rules and persist the FQDN cache, because their addresses have changed."""
         if concerned:
-            self._names_changed = True
-            self._disk_loop.trigger()
+            self._save_names()
             self.cache.mark(filter(self.cache.rule, concerned), ())
             self.readiness.note_name_change()
             self._loop.trigger()
@@ -425,6 +431,7 @@ class PolicyController:
         if self.disk.has_unflushed:
             await self.disk.flush()
         self.disk.close()
+        self._name_file.close()
         if self.cache.namespace_names:
             await self._name_file.save_scoped(self.cache.namespace_names, for_rollback=True)
 

@@ -30,11 +30,23 @@ LONGEST = 7 * 86400.0  # maximum TTL in seconds
 
 @dataclass(slots=True)
 class _Name:
-    """A cached name: each address's expiry, the matching wildcards, and whether a rule names it exactly."""
+    """A cached name: each address's expiry, the matching wildcards, and whether a rule names it exactly.
+
+    ``expires`` is replaced and never modified, so a thread may read it.
+    """
 
     expires: dict[IPAddress, float] = field(default_factory=dict)
     wildcards: set[str] = field(default_factory=set)
     exact: bool = False
+    restored: float | None = None  # when it was read from the disk; None once a response has updated it
+
+
+@dataclass(frozen=True, slots=True)
+class Expiries:
+    """The expiry of each address by domain name, and the time of the snapshot, both on the cache's clock."""
+
+    now: float
+    names: Mapping[str, Mapping[IPAddress, float]]
 
 
 class FQDNCache:
@@ -145,16 +157,38 @@ class FQDNCache:
         """Record a response's addresses and TTLs, and return the rules whose addresses changed. Expired
         addresses of the IP family ``version`` are removed.
         """
-        known = self._names.get(name)
-        if known is None:
+        return self._learn(name, addresses, version, restored=False)
+
+    def ttls(self, addresses: Mapping[IPAddress, float]) -> dict[IPAddress, float]:
+        """Return the TTLs for which ``learn`` keeps a response's addresses."""
+        return {ip: self._bounded(seconds) for ip, seconds in addresses.items()}
+
+    def _bounded(self, seconds: float) -> float:
+        return max(min(seconds, LONGEST), self._minimum)
+
+    def restore(self, name: str, addresses: Mapping[IPAddress, float]) -> set[str]:
+        """Like ``learn``, for stored addresses and their remaining TTLs, to which no minimum applies.
+
+        The name is due for a query at once, because Pods may have resolved it while no agent ran.
+        """
+        return self._learn(name, addresses, 0, restored=True)
+
+    def _learn(
+        self, name: str, addresses: Mapping[IPAddress, float], version: int, restored: bool
+    ) -> set[str]:
+        concerned: set[str] = set()
+        if name not in self._names:
             wildcards = self._selecting(name)
             if not wildcards or not addresses:
-                return set()
-            return self._bring_in(name, wildcards) | self._update(name, addresses, version)
-        return self._update(name, addresses, version)
+                return concerned
+            concerned = self._bring_in(name, wildcards)
+        return concerned | self._update(name, addresses, version, restored)
 
-    def _update(self, name: str, addresses: Mapping[IPAddress, float], version: int) -> set[str]:
+    def _update(
+        self, name: str, addresses: Mapping[IPAddress, float], version: int, restored: bool
+    ) -> set[str]:
         known, now = self._names[name], self._clock()
+        known.restored = now if restored else None
         self._names.move_to_end(name)
         for wildcard in known.wildcards:
             self._wildcards[wildcard][1].move_to_end(name)
@@ -164,7 +198,8 @@ class FQDNCache:
             if end <= now and ip.version == version:
                 del after[ip]
         for ip, seconds in addresses.items():
-            after[ip] = max(now + max(min(seconds, LONGEST), self._minimum), after.get(ip, 0.0))
+            ttl = self._bounded(seconds)
+            after[ip] = max(now + (min(ttl, seconds) if restored else ttl), after.get(ip, 0.0))
         limit = self._max_addresses or MAX_ADDRESSES
         self._store(known, after, min(MAX_ADDRESSES_PER_NAME, limit))
         concerned = self._rules_of(name) if set(known.expires) != set(before) else set()
@@ -229,10 +264,14 @@ class FQDNCache:
     def ends(self) -> Iterator[tuple[str, bool, float]]:
         """Yield (name, whether a rule names it exactly, earliest expiry or 0) for each cached domain name.
 
-        The least recently updated name comes first.
+        The least recently updated name comes first. A restored name counts as expired.
         """
         for name, known in self._names.items():
-            yield name, known.exact, min(known.expires.values(), default=0.0)
+            end = min(known.expires.values(), default=0.0)
+            yield name, known.exact, end if known.restored is None else min(end, known.restored)
+
+    def expiries(self) -> Expiries:
+        return Expiries(self._clock(), {name: known.expires for name, known in self._names.items()})
 
     def known(self) -> dict[str, tuple[IPAddress, ...]]:
         """Return the cached IPs by domain name, omitting names without any."""

@@ -13,6 +13,7 @@ import re
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
+from typing import TypeVar
 
 from agent.core.policies import wire
 from agent.core.policies.groups import Object
@@ -32,6 +33,8 @@ _CODES = {
 _KINDS = {code: kind for kind, code in _CODES.items()}
 _NAME = re.compile(r"journal-(\d{8})")
 MAX_RECORD = 64 * 1024 * 1024
+
+T = TypeVar("T")
 
 
 class Journal:
@@ -73,8 +76,14 @@ class Journal:
 
     def read(self, on_damage: Callable[[], None] = lambda: None) -> Iterator[Put | Patched | Deleted]:
         """Read the events from all journal files, in order. Blocking; never raises."""
+        return self.records(_event, on_damage)
+
+    def records(
+        self, parse: Callable[[bytes], T], on_damage: Callable[[], None] = lambda: None
+    ) -> Iterator[T]:
+        """Like ``read``, for records of any kind. ``parse`` raises ValueError for an invalid one."""
         for path in self._files().values():
-            yield from _read(path, on_damage)
+            yield from _read(path, parse, on_damage)
         self.number = max([self.number, *self._files()])
 
     def _open(self) -> int:
@@ -93,7 +102,7 @@ class Journal:
         return dict(sorted(found.items()))
 
 
-def _read(path: Path, on_damage: Callable[[], None]) -> Iterator[Put | Patched | Deleted]:
+def _read(path: Path, parse: Callable[[bytes], T], on_damage: Callable[[], None]) -> Iterator[T]:
     try:
         data = path.read_bytes()
     except OSError as error:
@@ -111,7 +120,7 @@ def _read(path: Path, on_damage: Callable[[], None]) -> Iterator[Put | Patched |
             break
         at += 8 + length
         try:
-            yield _event(payload)
+            yield parse(payload)
         except (wire.WireError, envelope.EnvelopeError, ValueError) as error:
             logger.warning("A record of %s is left out, it cannot be read: %s", path, error)
             on_damage()

@@ -19,6 +19,7 @@ from agent.net.model import IPAddress, PolicyRule
 from runtime.quota import Usage
 
 Lookup = Callable[[tuple[str, ...]], frozenset[IPAddress]]  # the addresses for a rule's patterns
+SHARED = "*"  # stands for the shared cache, in place of a Namespace
 NODE_FACTOR = 2  # the Node's limit, as a multiple of one Namespace's
 
 
@@ -36,6 +37,8 @@ class NamespaceNames:
         self.max_addresses = MAX_ADDRESSES
         self.caches: dict[Scope, FQDNCache] = {}
         self._scopes: dict[str, set[Scope]] = {}  # by rule
+        # Called for each cache that takes a response, with its Namespace or SHARED, the name and the TTLs.
+        self.on_learned: Callable[[str, str, Mapping[IPAddress, float]], None] = lambda *_: None
 
     def __len__(self) -> int:
         return len(set(self.shared).union(*self.caches.values()))
@@ -88,20 +91,41 @@ class NamespaceNames:
         self, namespace: str, name: str, addresses: Mapping[IPAddress, float], version: int = 0
     ) -> set[str]:
         """Record a response that a Pod of the Namespace has received."""
-        caches = (self.caches.get(Scope(namespace, cluster_scoped)) for cluster_scoped in (False, True))
-        return self._update([each for each in caches if each is not None], name, addresses, version)
+        return self._update(self._caches_of(namespace), name, addresses, version)
 
     def refresh(self, name: str, addresses: Mapping[IPAddress, float], version: int = 0) -> set[str]:
         """Record the result of the agent's own DNS query, but only for a name that is already cached."""
-        caches = [cache for cache in self.caches.values() if cache.has_addresses(name)]
-        return self._update(
-            [*caches, self.shared] if name in self.shared else caches, name, addresses, version
-        )
+        caches = [
+            (scope.namespace, cache) for scope, cache in self.caches.items() if cache.has_addresses(name)
+        ]
+        if name in self.shared:
+            caches.append((SHARED, self.shared))
+        return self._update(caches, name, addresses, version)
+
+    def restore(self, namespace: str, name: str, addresses: Mapping[IPAddress, float]) -> set[str]:
+        """Add stored addresses, with their remaining TTLs, to the caches of a Namespace or to SHARED."""
+        caches = [(SHARED, self.shared)] if namespace == SHARED else self._caches_of(namespace)
+        return self._within_limits(set[str]().union(*(cache.restore(name, addresses) for _, cache in caches)))
+
+    def _caches_of(self, namespace: str) -> list[tuple[str, FQDNCache]]:
+        scopes = (Scope(namespace, cluster_scoped) for cluster_scoped in (False, True))
+        return [(namespace, self.caches[scope]) for scope in scopes if scope in self.caches]
 
     def _update(
-        self, caches: Iterable[FQDNCache], name: str, addresses: Mapping[IPAddress, float], version: int
+        self,
+        caches: list[tuple[str, FQDNCache]],
+        name: str,
+        addresses: Mapping[IPAddress, float],
+        version: int,
     ) -> set[str]:
-        changed = set[str]().union(*(cache.learn(name, addresses, version) for cache in caches))
+        changed: set[str] = set()
+        for namespace, cache in caches:
+            changed |= cache.learn(name, addresses, version)
+            if addresses and name in cache:
+                self.on_learned(namespace, name, cache.ttls(addresses))
+        return self._within_limits(changed)
+
+    def _within_limits(self, changed: set[str]) -> set[str]:
         if changed:
             changed |= self._shrink(len, self.max_names) | self._shrink(_address_count, self.max_addresses)
         return changed

@@ -44,6 +44,27 @@ async def test_selected_name_is_resolved_again_when_its_ttl_ends() -> None:
         server.close()
 
 
+async def test_restored_names_are_resolved_before_their_ttls_end() -> None:
+    """Pods may have received other addresses while no agent ran."""
+    server = dnsserver.Server({"exact.test": ["192.0.2.2"], "www.example.com": ["192.0.2.3"]})
+    port = await server.open("127.0.0.1")
+    names, patterns = FQDNCache(), ["exact.test", "*.example.com"]
+    names.select("rule", patterns)
+    for name in server.zone:
+        names.restore(name, {ip("192.0.2.1"): 3600})
+
+    def learn(answer: dns.Answer) -> None:
+        names.learn(answer.name, answer.addresses, answer.version)
+
+    running = asyncio.create_task(Resolver(names, learn, ("127.0.0.1", port), frozenset((4,))).run())
+    try:
+        await eventually(lambda: names.addresses(patterns), equals={ip(f"192.0.2.{n}") for n in (1, 2, 3)})
+        assert all(end > names.expiries().now for _, _, end in names.ends()), "they are not due again"
+    finally:
+        running.cancel()
+        server.close()
+
+
 @pytest.mark.usefixtures("virtual_time")
 async def test_unanswered_names_delay_an_exact_name_by_one_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Pods choose which names a wildcard brings in, and who answers for them."""
