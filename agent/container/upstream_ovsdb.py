@@ -10,6 +10,7 @@ from agent.datapath.ovs.ports import (
     CONTAINER,
     GATEWAY,
     LAYER7_PREFIX,
+    LIVENESS,
     SECONDARY,
     TRAFFIC_CONTROL,
     TYPE,
@@ -51,7 +52,7 @@ def _changes(path: Path) -> Iterator[Operation]:
         helper = (kind == TRAFFIC_CONTROL and name.startswith(LAYER7_PREFIX)) or (
             kind == "uplink" and name.startswith("antrea-")
         )
-        if kind == SECONDARY or (helper and interfaces[name]["type"] != "internal"):
+        if kind in (SECONDARY, LIVENESS) or (helper and interfaces[name]["type"] != "internal"):
             yield _delete("Bridge", "ports", port["_uuid"])
         elif kind in (CONTAINER, TRAFFIC_CONTROL):
             yield update("Interface", interfaces[name], ofport_request=["set", []])

@@ -6,6 +6,7 @@
     reject           sends responses for Reject rules
     services         rejects packets to Services without endpoints
     dns_interceptor  holds DNS responses until FQDN rules are realized
+    liveness         lets DNS responses bypass an absent agent
     resolver         queries the names in FQDN rules
     fragments        opens connections for fragmented datagrams
     handling         connects these components

@@ -2,6 +2,7 @@
 
 OVS pauses each response until the rules for its addresses are realized, so they apply to the Pod's first
 connection. Other packets resume immediately. On timeout the response is dropped, and the Pod retries.
+A response that has bypassed the agent (see liveness.py) arrives as a copy, and is only recorded.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from agent.datapath.openflow.codec.events import PacketIn
 from agent.datapath.openflow.codec.fields import PROTO_UDP
 from agent.datapath.openflow.packetins import Send
 from agent.datapath.pipeline import registers as r
+from agent.datapath.pipeline.packet_in_flows import DNS_BYPASSED
 from agent.net import dns
 from agent.net.fragmentation import fragment_of, split
 from agent.net.packet import MalformedPacket, Packet
@@ -53,17 +55,21 @@ class DNSInterceptor:
     def handle(self, event: PacketIn) -> None:
         """Record and hold a DNS response. Malformed packets are passed on to the Pod."""
         ofport = r.TARGET_PORT.read(event.registers()[1])
+        paused = event.userdata != DNS_BYPASSED
         try:
             packet = Packet(event.packet)
             answers = self._reassembler.feed(packet, ofport)
         except (MalformedPacket, IndexError):
-            self._resume(event.properties)
+            if paused:
+                self._resume(event.properties)
+            return
+        for answer in answers or ():
+            self._learn(answer)
+        if not paused:
             return
         if answers is None:
             self._release(packet, event)
             return
-        for answer in answers:
-            self._learn(answer)
         if len(self._held) >= HELD and self._held_by_port[ofport] >= HELD_PER_POD:
             self.dropped += 1
             return

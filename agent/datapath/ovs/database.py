@@ -59,6 +59,8 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
         "mac_in_use",
         "mtu_request",
         "error",
+        "bfd",
+        "bfd_status",
     ),
 }
 

@@ -15,6 +15,7 @@ CONTAINER = "container"
 TUNNEL = "tunnel"
 TRAFFIC_CONTROL = "traffic-control"
 SECONDARY = "secondary"  # the bridge for secondary networks, and its ports
+LIVENESS = "liveness"  # the port by which OVS knows whether the agent runs
 LAYER7_PREFIX = "antrea-l7-"  # of Suricata's ports, which have the type TRAFFIC_CONTROL too
 # Port columns that exclude a port from the flooding of ARP and neighbor discovery, which stays in VLAN 0.
 # Unlike no-flood, they apply from the port's creation and survive OVS restarts. No packet is tagged.
@@ -24,6 +25,7 @@ UNFLOODED = {"tag": [4094]}
 TUNNEL_OFPORT = 32768
 GATEWAY_OFPORT = 32769
 UPLINK_OFPORT = 32770
+LIVENESS_OFPORT = 32793
 
 _USUAL_IFNAME = "eth0"
 

@@ -5,7 +5,8 @@ A packet to be logged or rejected goes to the Output table, with registers that 
 meter if the datapath has meters. If the packet must also continue through the pipeline, a group copies it.
 
 DNS responses to Pods with FQDN rules are paused until the agent resumes them. A dedicated conjunction matches
-them: (DNS response) and (to such a Pod).
+them: (DNS response) and (to such a Pod). While the agent is absent, they bypass it unless a rule could deny
+traffic to their addresses.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from agent.datapath.pipeline.building import NORMAL, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.priorities import ESTABLISHED
 from agent.datapath.pipeline.tables import Layout, Table
+from agent.net.model import PolicyRule
 
 POLICY_METER, TRACEFLOW_METER, DNS_METER = 256, 257, 258
 STAGED_METER = 259  # not in upstream; keeps staged rules from using the rate of enforced ones
@@ -35,6 +37,8 @@ RESET_METER = 263  # not in upstream; for the packets of ended connections
 
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1
+DNS_BYPASS_PRIORITY = DNS_PRIORITY + 2  # above the flows of namespace_meters
+DNS_BYPASSED = bytes((Category.DNS, 1))  # the userdata of a copy of a response that was not paused
 
 # Sends a packet for a Service without endpoints to the agent, which rejects it (agent.core.packets.services).
 REJECT_NO_ENDPOINT = a.controller(CONTROLLER_ID, bytes((Category.SERVICE_REJECT,)))
@@ -123,6 +127,36 @@ def dns_flows(build: Builder, metered: bool) -> Iterator[Flow]:
         do=(*((a.meter(DNS_METER),) if metered else ()), held),
         goto=t.INGRESS_METRIC,
     )
+
+
+def dns_bypass_flows(build: Builder, liveness_port: int, metered: bool) -> Iterator[Flow]:
+    """Yield the flows that deliver DNS responses at once while the agent's liveness port is down.
+
+    An agent that is starting or slow still learns from a copy.
+    """
+    table, response, result = t.ANTREA_POLICY_INGRESS_RULE, m.conj_id(DNS_CONJUNCTION), r.AGENT_PORT
+    test = a.load_live_port(liveness_port, result.field, result.first, result.last)
+    again = a.resubmit(build.layout.number(table))
+    yield build.flow(table, DNS_BYPASS_PRIORITY, response, result.match(0), do=(test, again))
+    copy = a.clone((a.meter(DNS_METER) if metered else b"") + a.controller(CONTROLLER_ID, DNS_BYPASSED))
+    absent = result.match(a.NO_PORT)
+    yield build.flow(table, DNS_BYPASS_PRIORITY, response, absent, do=(copy,), goto=t.INGRESS_METRIC)
+
+
+def always_holds_dns(rule: PolicyRule) -> bool:
+    """Return whether an FQDN rule could let denied traffic pass if it missed an address.
+
+    That includes Pass and layer 7 rules, because a later rule may allow what they would have restricted.
+    """
+    return rule.fail_closed() is not None
+
+
+def dns_hold_flow(build: Builder, port: int) -> Flow:
+    """Return the flow that exempts the Pod at this port from ``dns_bypass_flows``."""
+    table = t.ANTREA_POLICY_INGRESS_RULE
+    untested = m.conj_id(DNS_CONJUNCTION), r.TARGET_PORT.match(port), r.AGENT_PORT.match(0)
+    do = r.AGENT_PORT.load(1), a.resubmit(build.layout.number(table))
+    return build.flow(table, DNS_BYPASS_PRIORITY + 1, *untested, do=do)
 
 
 def dns_fragment_flows(build: Builder, port: int) -> Iterator[Flow]:

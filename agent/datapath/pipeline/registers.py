@@ -88,6 +88,8 @@ PACKET_IN_REASON = _reg(0, 25, 31)
 TARGET_PORT = _reg(1)
 SWAP = _reg(2)
 PACKET_IN_TABLE = _reg(2, 0, 7)
+# For a DNS response: 0 until the agent's liveness port is tested, then NO_PORT if it may bypass the agent.
+AGENT_PORT = _reg(2, 16, 31)
 DENIED_CONJUNCTION = _reg(3)  # the rule's id, where DENIED is set
 BY_HOLD = 0  # no rule has this id
 ENDPOINT_IP = {4: _reg(3), 6: Bits(f.XXREG[3], 0, 127)}  # chosen for a packet to a Service

@@ -108,16 +108,14 @@ class RuleFlows:
 
     def dns_intercept_flows(self, rule: PolicyRule) -> list[Flow]:
         """Return the flows that intercept DNS responses to the rule's Pods."""
-        flows: dict[bytes, Flow] = {}
+        flows: list[Flow] = []
         for port in rule.asking:
-            fragments = (
-                packet_in_flows.dns_fragment_flows(self._build, port.number) if self._sees_fragments else ()
-            )
-            flows |= {
-                flow.key: flow
-                for flow in (packet_in_flows.dns_pod_clause(self._build, port.number), *fragments)
-            }
-        return list(flows.values())
+            flows.append(packet_in_flows.dns_pod_clause(self._build, port.number))
+            if self._sees_fragments:
+                flows += packet_in_flows.dns_fragment_flows(self._build, port.number)
+            if packet_in_flows.always_holds_dns(rule):
+                flows.append(packet_in_flows.dns_hold_flow(self._build, port.number))
+        return list({flow.key: flow for flow in flows}.values())
 
     def groups(self) -> Iterator[Group]:
         """Return the groups that copy packets to the agent."""

@@ -12,6 +12,7 @@ from agent.core.nodepolicies.departure import Departure
 from agent.core.nodepolicies.registration import Registration
 from agent.core.packets import resolver
 from agent.core.packets.handling import PacketHandling, audit_file
+from agent.core.packets.liveness import LivenessPort
 from agent.core.packets.podnames import PodNames
 from agent.core.policies import isolation
 from agent.core.policies.fallback import SUFFIX
@@ -55,6 +56,7 @@ class NetworkPolicies(Feature):
             agent.switch.programmer, config.packet_in_rate, percent, agent.interfaces.namespace_at
         )
         agent.switch.policies.use_meters(meters)
+        self._liveness = LivenessPort(agent.switch, agent.host)
         self._packets = PacketHandling(
             agent.switch.packet_ins,
             agent.switch.programmer,
@@ -131,6 +133,7 @@ class NetworkPolicies(Feature):
         supervisor.start("isolation", lambda: isolation.release(self._switch.programmer, self.wait_synced))
         supervisor.start("pod-names", self._names.run)
         self._policies.start_reconciling(supervisor)
+        self._liveness.start(supervisor, self.wait_synced)
         if not self._declared:
             self.agent.rules.keep_table_until(supervisor, self.wait_synced)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)

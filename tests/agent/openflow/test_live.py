@@ -41,6 +41,7 @@ table=0,priority=11,tcp6 actions=learn(table=20,idle_timeout=60,priority=200,coo
 table=0,priority=12,ct_state=+new+trk,ip,ct_nw_src=1.2.3.0/24 actions=set_queue:3,dec_ttl,group:9
 table=0,priority=13,ip,nw_tos=28 actions=clone(set_field:5->reg1,controller(reason=no_match,id=1,userdata=00)),set_field:0->ip_dscp,IN_PORT
 table=0,priority=14,ct_state=+trk+snat-dnat,ip actions=ct(commit,nat(src))
+table=0,priority=15 actions=bundle_load(eth_src,0,active_backup,ofport,NXM_NX_REG2[16..31],members:32793)
 """  # noqa: E501
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from agent.core.packets.dns_interceptor import DNSInterceptor
 from agent.datapath.openflow.codec import messages as m
+from agent.datapath.pipeline.packet_in_flows import DNS_BYPASSED
 from agent.net import dns
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import packet_in, ping, tcp, udp
@@ -56,6 +57,15 @@ async def agent() -> object:
     agent = Agent()
     yield agent
     agent.running.cancel()
+
+
+async def test_a_response_that_bypassed_the_agent_is_learned_and_not_sent_again(agent: Agent) -> None:
+    agent.realized.set()
+    for frame in (udp("10.0.0.9", 53, "10.0.0.2", 4000, ANSWER), tcp("10.0.0.9", 53, "10.0.0.2", 4000), b"?"):
+        agent.answers.handle(replace(packet_in(frame, {}), userdata=DNS_BYPASSED))
+    assert [answer.addresses for answer in agent.learned] == [ADDRESSES]
+    agent.receive(udp("10.0.0.9", 53, "10.0.0.2", 4001, ANSWER), b"paused")
+    assert await agent.wait_for_answers(1) == [b"paused"]
 
 
 async def test_answers_wait_for_the_rules(agent: Agent) -> None:

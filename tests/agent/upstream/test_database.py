@@ -106,6 +106,7 @@ def test_hand_back_removes_only_this_agents_rows_and_keys(ovs: OpenVSwitch) -> N
         "set Port mirror0 tag=4094",
         f"add-port br-int {TARGET} -- set Port {TARGET} external_ids:antrea-type=traffic-control",
         "add-port br-int antrea-wire -- set Port antrea-wire external_ids:antrea-type=uplink",
+        "add-port br-int antrea-live0 -- set Port antrea-live0 external_ids:antrea-type=liveness",
         "add-br antrea-underlay -- add-br br2 -- set Bridge br2 external_ids:antrea-type=secondary",
     ):
         ovs.vsctl("--no-wait", *command.split())

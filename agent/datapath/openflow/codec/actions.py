@@ -29,9 +29,10 @@ OUTPUT, PUSH_VLAN, POP_VLAN, SET_QUEUE, GROUP, DEC_TTL, SET_FIELD, COPY_FIELD, M
 NX_RESUBMIT_TABLE, NX_OUTPUT_REG, NX_LEARN, NX_CONJUNCTION, NX_CT, NX_NAT, NX_CONTROLLER2 = (
     14, 15, 16, 34, 35, 36, 37,
 )  # fmt: skip
-NX_CLONE, NX_CT_CLEAR, NX_LEARN2 = 42, 43, 45
+NX_BUNDLE_LOAD, NX_CLONE, NX_CT_CLEAR, NX_LEARN2 = 13, 42, 43, 45
 
 NO_TABLE = 0xFF
+NO_PORT = 0xFFFF
 CT_COMMIT, CT_FORCE = 1, 2
 NAT_SRC, NAT_DST = 1, 2
 
@@ -121,6 +122,16 @@ def move(source: Field, target: Field, bits: tuple[int, int] | None = None, to: 
 def resubmit(table: int, port: int = 0xFFF8) -> bytes:
     """Run the packet through a table, then continue with the next action."""
     return _experimenter(NX_RESUBMIT_TABLE, struct.pack("!HB3x", port, table))
+
+
+def load_live_port(port: int, field: Field, start: int, stop: int) -> bytes:
+    """Write ``port`` into 16 bits of a field if the port is live, and NO_PORT otherwise.
+
+    This is an active-backup bundle with one member.
+    """
+    member_type = 2  # NXM_OF_IN_PORT
+    body = struct.pack("!6xIHH4s4xH", member_type, 1, _range(start, stop), field.header, port)
+    return _experimenter(NX_BUNDLE_LOAD, body)
 
 
 _CONJUNCTION = struct.Struct("!HHIHBBI")

@@ -217,6 +217,12 @@ class _Printer:
         spec, header = struct.unpack_from("!H4s", raw, 10)
         return f"output:{_bits(header, spec >> 6, (spec & 63) + 1)}"
 
+    def bundle_load(self, raw: bytes) -> str:
+        algorithm, fields, basis, count, spec, header = struct.unpack_from("!HHH4xHH4s", raw, 10)
+        members = ",".join(port(each, self.ports) for each in struct.unpack_from(f"!{count}H", raw, 32))
+        choice = f"{fields or 'eth_src'},{basis},{'hrw' if algorithm else 'active_backup'}"
+        return f"bundle_load({choice},ofport,{_bits(header, spec >> 6, (spec & 63) + 1)},members:{members})"
+
     def conjunction(self, raw: bytes) -> str:
         clause, clauses, number = struct.unpack_from("!BBI", raw, 10)
         return f"conjunction({number},{clause + 1}/{clauses})"
@@ -375,6 +381,7 @@ _STANDARD: dict[int, Callable[[_Printer, bytes], str]] = {
 _EXTENSIONS: dict[int, Callable[[_Printer, bytes], str]] = {
     a.NX_RESUBMIT_TABLE: _Printer.resubmit,
     a.NX_OUTPUT_REG: _Printer.output_reg,
+    a.NX_BUNDLE_LOAD: _Printer.bundle_load,
     a.NX_LEARN: _Printer.learn,
     a.NX_LEARN2: _Printer.learn,
     a.NX_CONJUNCTION: _Printer.conjunction,
