@@ -180,3 +180,11 @@ def test_only_an_older_agent_on_the_pods_node_may_ignore_a_strict_egress(
     rollback = Fault("rollback", "node-2/antrea-agent")
     for faults in itertools.combinations(FAULTS, 2):
         assert bool(exception_for(symptom, route, faults)) == (rollback in faults), faults
+
+
+@pytest.mark.parametrize(
+    ("kind", "explained"), [("kill", False), ("stop", False), ("freeze", True), ("rollback", True)]
+)
+def test_a_restart_of_the_agent_does_not_explain_failed_dns(kind: str, explained: bool) -> None:
+    route, fault = Route(frozenset(NODES), Needs.DNS_INTERCEPTION), Fault(kind, "node-3/antrea-agent")
+    assert bool(exception_for(Symptom.UNAVAILABLE, route, [fault])) == explained

@@ -126,8 +126,10 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
         return "its link is cut"
     if fault.kind in ("change-address", *REGISTRATIONS) and Needs.UNDERLAY in needs:
         return "the tunnels to its node are replaced"
-    if (fault.restarts_agent or fault.kind == "freeze") and Needs.DNS_INTERCEPTION in needs:
-        return "DNS responses for fqdn rules pass through the agent"
+    if fault.kind == "rollback" and Needs.DNS_INTERCEPTION in needs:
+        return "the older release holds DNS responses while it restarts"
+    if fault.kind == "freeze" and Needs.DNS_INTERCEPTION in needs:
+        return "Open vSwitch takes 3 seconds to notice a frozen agent"
     if fault.kind == "rollback" and Needs.MULTICAST in needs:
         return "the older release has no multicast"
     return None
