@@ -6,8 +6,10 @@ import asyncio
 import math
 import time
 from collections.abc import Iterable
-from contextlib import ExitStack
+from contextlib import AsyncExitStack, ExitStack, suppress
+from functools import partial
 
+from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from lab.errors import LabError
 from tests.chaos import faults, resources
@@ -16,6 +18,7 @@ from tests.chaos.cluster import STORE_MIB, Cluster
 from tests.chaos.recovery import Recovery, require
 from tests.chaos.report import PERIODIC, RECOVERY_LIMIT, Report
 from tests.chaos.schedule import AGGREGATOR, Episode
+from tests.chaos.stages import Stage
 from tests.chaos.traffic import Traffic
 from tests.chaos.verdicts import expected_restarts
 from tests.chaos.workload import Workload, apply_manifest
@@ -24,9 +27,12 @@ from tests.support.patience import stretched
 
 async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, report: Report) -> None:
     """Start episodes for ``seconds``. A violation is recorded, and does not end the run."""
-    async with cluster.lab.client() as client, asyncio.TaskGroup() as tasks:
+    async with AsyncExitStack() as stack:
+        client = await stack.enter_async_context(cluster.lab.client())
         workload = Workload(cluster.lab, client, cluster.mode)
         await workload.create()
+        await stack.enter_async_context(workload.clients.running())
+        tasks = await stack.enter_async_context(asyncio.TaskGroup())
         traffic, churn = Traffic(workload.paths), Churn(client)
         runner = _Runner(cluster, client, workload, traffic, churn, report)
         sending = tasks.create_task(traffic.run())
@@ -59,7 +65,8 @@ class _Runner:
     ) -> None:
         self._cluster, self._lab, self._client = cluster, cluster.lab, client
         self._traffic, self._churn, self._report = traffic, churn, report
-        self._workload = workload
+        self._workload, self._clients = workload, workload.clients
+        self._stage = Stage.ABSENT  # the clients enter it during the current episode's faults
 
     async def enforce_policies(self) -> None:
         """Show that every denied path works without policies, so that silence has a meaning. Apply them."""
@@ -77,11 +84,13 @@ class _Runner:
         await require("the policies", is_quiet)
         self._traffic.policies_enforced.set()
         self._report.log("the policies are enforced")
+        await self._check_clients(Stage.ABSENT)
         await self.play(Episode((), 0))
 
     async def play(self, episode: Episode) -> None:
         before = await asyncio.to_thread(self._lab.status)
         recovered = enforced = math.inf
+        self._stage = self._stage.after()
         try:
             await self._apply_faults(episode)
             limit = stretched(RECOVERY_LIMIT)
@@ -93,7 +102,11 @@ class _Runner:
             await self._traffic.finish_attempts()
             recovered = time.time()
             await _wait_for_progress(self._traffic.last_answered)
+            await self._check_clients(self._stage)
+            if self._stage is not Stage.ABSENT:  # every sample has the same objects
+                await self._check_clients(Stage.ABSENT)
             await self._sample()
+            await self._check_clients(self._stage)
         except LabError as error:
             self._report.add_violation(str(error))
         self._report.add_observations(self._traffic.take_observations(), episode.faults, recovered, enforced)
@@ -113,12 +126,24 @@ class _Runner:
         try:
             for fault in episode.faults:
                 await asyncio.to_thread(faults.inject, self._cluster, fault, repairs, wait_until_serving)
-            await asyncio.sleep(episode.seconds)
+            await asyncio.gather(asyncio.sleep(episode.seconds), self._try_stage(episode.seconds))
             if {fault.kind for fault in episode.faults} == {"cordon"}:  # all features must work meanwhile
                 await self._recover()
         finally:
             await asyncio.to_thread(repairs.close)
         self._report.log("  faults ended")
+
+    async def _try_stage(self, seconds: float) -> None:
+        """Change the clients' objects. If the faults prevent that, it is done after the recovery."""
+        with suppress(ApiError, ConnectionFailed, LabError, TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._clients.enter(self._stage)
+
+    async def _check_clients(self, stage: Stage) -> None:
+        await require("the long-lived clients", self._clients.create)
+        await require(f"the stage {stage}", partial(self._clients.enter, stage))
+        for violation in await self._clients.violations(RECOVERY_LIMIT):
+            self._report.add_violation(violation)
 
     async def _recover(self, released: bool = False) -> dict[str, float]:
         recovery = Recovery(self._lab, self._client, self._traffic, self._workload.restore_pods)

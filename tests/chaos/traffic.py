@@ -10,8 +10,8 @@ import errno
 import socket
 import struct
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, closing, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -80,6 +80,19 @@ def bind_next_port(sock: socket.socket, ip: str, ports: SourcePorts) -> None:
                 raise
 
 
+def open_datagrams(source: Host, destination: tuple[str, int], port: int = 0) -> socket.socket:
+    """Return a connected UDP socket, by default with a port that no conntrack entry has. Raises OSError."""
+    with ExitStack() as on_error:
+        sock = on_error.enter_context(_open(source, socket.SOCK_DGRAM))
+        if port:
+            sock.bind((source.ip, port))
+        else:
+            bind_next_port(sock, source.ip, _ports)
+        sock.connect(destination)
+        on_error.pop_all()
+    return sock
+
+
 @asynccontextmanager
 async def connect(source: Host, destination: tuple[str, int], timeout: float) -> AsyncIterator[Streams]:
     """Connect from a port that no conntrack entry has. Raises OSError."""
@@ -114,14 +127,15 @@ async def _serve_http(host: Host, port: int) -> None:
         await asyncio.Future()
 
 
-async def _serve_dns(host: Host) -> None:
-    """Answer every query with the host's own address."""
+async def serve_dns(host: Host, addresses: Sequence[str] = (), ttl: int = 300) -> None:
+    """Answer every query with one of the addresses, which its ID selects, or with the host's own."""
     loop = asyncio.get_running_loop()
-    record = struct.pack("!HHHIH4s", 0xC00C, 1, 1, 300, 4, socket.inet_aton(host.ip))
     with _open(host, socket.SOCK_DGRAM) as sock:
         sock.bind((host.ip, 53))
         while True:
             query, client = await loop.sock_recvfrom(sock, 512)
+            address = addresses[int.from_bytes(query[:2]) % len(addresses)] if addresses else host.ip
+            record = struct.pack("!HHHIH4s", 0xC00C, 1, 1, ttl, 4, socket.inet_aton(address))
             with suppress(OSError):
                 sock.sendto(query[:2] + struct.pack("!5H", 0x8180, 1, 1, 0, 0) + query[12:] + record, client)
 
@@ -196,7 +210,7 @@ class Traffic:
             yield _serve_http, path.server, path.port
             yield self._receive_port, path.server, path.port
         if Needs.DNS_INTERCEPTION in path.route.needs:
-            yield _serve_dns, path.server
+            yield serve_dns, path.server
         if path.source == ABSENT:
             return
         if path.multicast:

@@ -14,6 +14,7 @@ from lab.handle import Lab
 from lab.nodes import netns
 from lab.pods import pod
 from tests.chaos import hosts, pools
+from tests.chaos.clients import FEATURES, Clients
 from tests.chaos.cluster import MANIFESTS
 from tests.chaos.recovery import require
 from tests.chaos.schedule import NODES, PEER, Mode
@@ -55,6 +56,9 @@ class Workload:
         self._egress_nodes: dict[str, str] = {}
         self._remote, self._imported_ip = hosts.ABSENT, ""
         self._node_inode: int | None = None
+        self.clients = Clients(lab, client, nodes=NODES[:2], endpoints=NODES[1:])
+        if mode is Mode.BRIDGING:
+            self.clients.features = FEATURES - {"Egress"}
 
     async def create(self) -> None:
         """Create everything except the policies."""
@@ -94,7 +98,7 @@ class Workload:
         pooled = {hosts.secondary(pods[name]).ip: name for name in POOL_PODS}
         if self._mode is Mode.BRIDGING:
             pooled |= {pods[name].ip: name for name in POOL_PODS}
-        expected = {each.ip for each in pods.values()} - pooled.keys()
+        expected = {each.ip for each in pods.values()} - pooled.keys() | self.clients.pod_ips()
         found = {path.name for node in NODES for path in self._lab.directory.node(node).cni.rglob("10.*")}
         if found != expected:
             raise LabError(f"the nodes have allocated {sorted(found)} instead of {sorted(expected)}")
