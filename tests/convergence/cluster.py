@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager, suppress
 from subprocess import CalledProcessError
 from typing import Any
@@ -17,14 +17,18 @@ from lab import apply
 from lab.addressing import service_cidrs
 from lab.directory import ENCRYPTIONS, write_atomically
 from lab.handle import Lab
+from lab.nodes import netns
 from runtime import userfiles
+from tests.chaos import hosts
+from tests.chaos.clients import FEATURES, Clients
+from tests.chaos.stages import Stage
 from tests.convergence import state, switches
 from tests.convergence.scenario import NODE, POOL_POD, Scenario, objects
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.release import CHECKOUT
 from tests.support.sharedlabs import DEFINITIONS, POLICY_API_GATES
-from tests.support.waiting import eventually
+from tests.support.waiting import TIMEOUT, eventually
 
 QUIET = 3.0  # seconds without a change; longer than the agent keeps a deleted rule's counters
 # A flow of agent/features/peers/released.py, which must expire.
@@ -40,6 +44,8 @@ class Cluster:
         self._config = lab.directory.node(NODE).agent_config
         self._base = userfiles.document(self._config.read_text(), NODE)
         self._present: dict[str, int] = {}  # the version of each object
+        self.clients = Clients(lab, client, nodes=[NODE], endpoints=[NODE, NODE])
+        self._has_clients = False
 
     async def run(self, scenario: Scenario) -> None:
         """Take each step. An error gets a note with the seed and the steps so far."""
@@ -49,6 +55,8 @@ class Cluster:
                 taken.append(" ".join(map(str, (name, *arguments))))
                 await getattr(self, name)(*arguments)
                 await self.settled(quiet=0)
+                if name != "stage_without_agent":
+                    await self._check_clients()
         except BaseException as error:  # includes pytest's timeout
             error.add_note("\n  ".join(taken))
             raise
@@ -59,13 +67,15 @@ class Cluster:
         async def held_cidrs() -> list[str]:
             return list(filter(HELD_CIDR.search, await self.settled(quiet=0)))
 
+        self._has_clients = False
+        await self.clients.delete_learning_objects()
         await eventually(held_cidrs, equals=[], interval=2)
         self.lab.run_on_node(NODE, TRUNK_UP)
         changed = await self.settled(stretched(QUIET))
         async with self._agent_restart():
             await asyncio.to_thread(self.lab.reboot, NODE)
             self.lab.run_on_node(NODE, TRUNK_UP)
-        await self._wait_for_pods()
+        await self.lab.wait_pods_ready(self._client, timeout=stretched(60))
         with suppress(AssertionError):  # the difference is a better message
             await eventually(self._read, equals=changed, timeout=15, ignoring=CalledProcessError)
         if difference := state.difference(await self.settled(QUIET), changed):
@@ -92,9 +102,26 @@ class Cluster:
         await asyncio.to_thread(self.lab.stop_process, f"{NODE}/antrea-agent")
         async with self._agent_restart():
             self.lab.start_process(f"{NODE}/antrea-agent")
+        self.clients.features = _working_features(names)
         if version is not None:
             await self.delete(POOL_POD)
             await self.apply(POOL_POD, version)
+
+    async def start_clients(self, stage: Stage) -> None:
+        """Begin before the Services exist. The clients live until the next reboot or registration."""
+        await self.clients.enter(Stage.ABSENT)
+        self._has_clients = True
+        await self._wait_for_pods()
+        await self._check_clients()
+        await self.stage(stage)
+
+    async def stage(self, stage: Stage) -> None:
+        await self.clients.enter(stage)
+
+    async def stage_without_agent(self, stage: Stage) -> None:
+        """The next step must start the agent."""
+        await asyncio.to_thread(self.lab.stop_process, f"{NODE}/antrea-agent")
+        await self.stage(stage)
 
     async def create(self, versions: dict[str, int]) -> None:
         for key, version in versions.items():
@@ -137,6 +164,16 @@ class Cluster:
                 await asyncio.to_thread(self.lab.reregister, node)
         await self.create({key: number for key, number in self._present.items() if key.startswith("Pod/")})
 
+    async def _check_clients(self) -> None:
+        if not self._has_clients:
+            return
+        # Bridging mode does not masquerade, so the outside host needs a route to the Pods.
+        node = hosts.of_node(self.lab, NODE)
+        route = f"route replace {node.pod_cidrs[0]} via {node.underlay[0]}\n"
+        await netns.batch(self.lab.directory.control_netns, route)
+        if violations := await self.clients.violations(TIMEOUT):
+            raise AssertionError("\n".join(violations))
+
     async def _read(self) -> state.State:
         return state.normalize(await asyncio.to_thread(state.read, self.lab, NODE))
 
@@ -147,6 +184,8 @@ class Cluster:
     async def _wait_for_pods(self) -> None:
         keys = [key.replace("Pod/", "default/") for key in self._present if key.startswith("Pod/")]
         await self.lab.wait_pods_ready(self._client, keys, stretched(60))
+        if self._has_clients:
+            await self.clients.create(stretched(60))
 
     @asynccontextmanager
     async def _agent_restart(self, node: str = NODE) -> AsyncIterator[None]:
@@ -158,6 +197,14 @@ class Cluster:
             lambda: SYNCED in log.read_text()[start:].partition(f"of node {node} is ready")[2],
             f"the agent of {node} restarts and syncs",
         )
+
+
+def _working_features(names: Collection[str]) -> set[str]:
+    """Return the features that the long-lived clients can expect with these switches."""
+    features = {*names, "proxy"} if "proxyAll" in names else set(names)
+    if features & {"bridging", "networkPolicyOnly"}:
+        features.discard("Egress")
+    return features & FEATURES
 
 
 @asynccontextmanager
@@ -173,4 +220,6 @@ async def running_cluster(scenario: Scenario) -> AsyncIterator[Cluster]:
     with running_lab("conv", family=scenario.family, feature_gates=gates, load=DEFINITIONS, **options) as lab:
         async with lab.client() as client:
             await apply.apply_all(client, [service_cidr, *apply.read(definitions)])
-            yield Cluster(lab, client)
+            cluster = Cluster(lab, client)
+            async with cluster.clients.running():
+                yield cluster

@@ -16,6 +16,7 @@ from lab import apply
 from lab.pods import pod
 from runtime.errors import ConfigurationError
 from tests.chaos.cluster import MANIFESTS
+from tests.chaos.stages import Stage
 from tests.convergence import switches
 
 PEER, NODE, EXTRA = "node-1", "node-2", "node-3"  # NODE is the one that is compared
@@ -60,11 +61,15 @@ class Scenario:
         keys, mode = [key for key in objects() if not key.startswith(PERMANENT)], self.modes[0]
         yield "configure", *_choose_switches(rng, mode, 0.95)
         yield "create", dict(present)
-        for _ in range(self.rounds):
+        for number in range(self.rounds):
+            unseen = Stage.ABSENT.after(self.seed + number)
+            yield "start_clients", unseen.after(-1)
+            yield "stage_without_agent", unseen
             mode = rng.choice([other for other in self.modes if other != mode] or self.modes)
             yield "configure", *_choose_switches(rng, mode, rng.choice((0.25, 0.6, 0.9)))
             if rng.random() < 0.6:
                 yield rng.choice(("change_address", "reregister")), NODE
+            yield from (("stage", Stage.RESTORED.after(steps)) for steps in range(len(Stage) + 1))
             for _ in range(self.changes):
                 (key,) = rng.choices(keys, [1 if key in present else 4 for key in keys])
                 others = [number for number in range(len(objects()[key])) if number != present.get(key)]

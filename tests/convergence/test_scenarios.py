@@ -8,9 +8,11 @@ import pytest
 
 from agent.core.feature import Feature
 from agent.registry import FEATURES
+from tests.chaos.clients import FEATURES as CLIENT_FEATURES
+from tests.chaos.stages import Stage
 from tests.convergence import switches
 from tests.convergence.names import Names
-from tests.convergence.scenario import ENCRYPTED, EXTRA, NODE, PEER, PERMANENT, SOAK, objects
+from tests.convergence.scenario import ENCRYPTED, EXTRA, NODE, PEER, PERMANENT, SHORT, SOAK, objects
 
 ON_AND_OFF = {(False, True), (True, False)}
 Restarts = list[tuple[tuple[str, ...], tuple[str, ...]]]
@@ -48,6 +50,18 @@ def test_every_kind_of_object_and_both_nodes_are_changed() -> None:
         (verb, node) for verb in ("label", "cordon", "change_address", "reregister") for node in (NODE, PEER)
     }
     assert wanted - {(step[0], step[1].partition("/")[0]) for step in steps} == set(), "add a seed"
+
+
+def test_short_seed_takes_the_clients_through_every_stage_with_their_features_on() -> None:
+    steps = list(SHORT.steps())
+    assert all(set(step) >= CLIENT_FEATURES - {"proxy"} for step in steps if step[0] == "configure")
+    assert ("stage_without_agent", Stage.SWITCHED) in steps
+    changes = set(pairwise(step[1] for step in steps if step[0] == "stage"))
+    assert changes == {(stage, stage.after()) for stage in Stage}
+
+
+def test_every_stage_begins_while_the_agent_is_down() -> None:
+    assert {step[1] for each in SOAK for step in each.steps() if step[0] == "stage_without_agent"} == {*Stage}
 
 
 @pytest.mark.parametrize(
