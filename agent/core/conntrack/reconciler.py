@@ -27,7 +27,7 @@ from runtime.workqueue import ReconcileLoop
 logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between scans without a request
-MIN_PAUSE, PAUSE_FACTOR = 0.2, 2  # after a scan: seconds, and the multiple of its duration
+MIN_PAUSE, PAUSE_FACTOR = 0.2, 4  # after a scan: seconds, and the multiple of its duration
 RESET_TIME = 5.0  # seconds for which the peers of an ended TCP connection are woken
 RESET_RETRY = 1.0  # seconds
 BATCH = 100  # corrections in one step of the event loop
