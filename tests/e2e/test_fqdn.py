@@ -206,6 +206,7 @@ async def test_a_restart_keeps_ttls_and_only_pods_with_denying_rules_wait_for_dn
     for target in (FIRST, SECOND):
         assert await world.reaches(ALLOWING, target) == [True, True]
     assert [mod for mod in received_mods(lab, world.node)[before:] if "conj_id=1," in mod] == []
+    await asyncio.to_thread(lab.run_on_node, world.node, ["ovs-appctl", "vlog/set", "vconn:console:info"])
 
 
 async def test_dns_bypasses_a_frozen_agent_which_then_learns_the_addresses(world: World) -> None:

@@ -38,7 +38,7 @@ RESET_METER = 263  # not in upstream; for the packets of ended connections
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1
 DNS_BYPASS_PRIORITY = DNS_PRIORITY + 2  # above the flows of namespace_meters
-DNS_BYPASSED = bytes((Category.DNS, 1))  # the userdata of a copy of a response that was not paused
+DNS_BYPASSED = bytes((Category.DNS, 255))  # the userdata of a copy of a response that was not paused
 
 # Sends a packet for a Service without endpoints to the agent, which rejects it (agent.core.packets.services).
 REJECT_NO_ENDPOINT = a.controller(CONTROLLER_ID, bytes((Category.SERVICE_REJECT,)))

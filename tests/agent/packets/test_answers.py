@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from agent.core.packets.dns_interceptor import DNSInterceptor
 from agent.datapath.openflow.codec import messages as m
-from agent.datapath.pipeline.packet_in_flows import DNS_BYPASSED
+from agent.datapath.pipeline.packet_in_flows import DNS_BYPASSED, always_holds_dns
 from agent.net import dns
+from agent.net.model import Action, Direction, L7Protocol, PolicyReference, PolicyRule
 from tests.agent.packets.dnsserver import record, reply
 from tests.agent.packets.events import packet_in, ping, tcp, udp
 from tests.support.virtualtime import sleep_until
@@ -116,3 +117,15 @@ async def test_the_start_of_a_response_counts_on_a_connection_that_is_older_than
     agent.receive(whole, b"first")
     assert await agent.wait_for_answers(1) == [b"first"]
     assert agent.learned[0].addresses == ADDRESSES
+
+
+@pytest.mark.parametrize("staged", [False, True])
+@pytest.mark.parametrize("layer7", [(), (L7Protocol("tls"),)])
+@pytest.mark.parametrize("action", list(Action))
+def test_only_an_enforced_rule_that_can_deny_needs_the_agent(action, layer7, staged) -> None:
+    policy = PolicyReference("AntreaNetworkPolicy", "ns", "p", "uid")
+    rule = PolicyRule(
+        "r", policy, Direction.EGRESS, frozenset(), frozenset(), action=action, layer7=layer7, staged=staged
+    )
+    only_allows = action is Action.ALLOW and not layer7
+    assert always_holds_dns(rule) == (not staged and not only_allows)
