@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Collection, Iterator
+from ipaddress import ip_address
 from typing import NamedTuple
 
 from agent.host import conntrack
 from agent.host.netlink_framing import Attributes, attribute, attributes
-from agent.net.model import IPAddress
+from agent.net.model import IPAddress, IPNetwork
 
 FEW = 16
 
@@ -49,3 +50,20 @@ def flush_snat_connections(ips: Collection[IPAddress]) -> int:
         found = conntrack.connections(ip.version, [sign])
         deleted += conntrack.forget(ip.version, (each for each in found if sign in each[conntrack.REPLY]))
     return deleted
+
+
+def flush_unmasqueraded(pods: Collection[IPNetwork], inside: Collection[IPNetwork]) -> int:
+    """Delete untranslated entries from ``pods`` to destinations not in ``inside``, and return their count."""
+
+    def is_stale(entry: Attributes) -> bool:
+        (source, destination), (_, reply_to) = (
+            map(ip_address, attributes(attributes(entry[side])[conntrack.ADDRESSES]).values())
+            for side in (conntrack.ORIGINAL, conntrack.REPLY)
+        )
+        external = any(source in cidr for cidr in pods) and not any(destination in cidr for cidr in inside)
+        return conntrack.ZONE not in entry and source == reply_to and external
+
+    return sum(
+        conntrack.forget(version, filter(is_stale, conntrack.connections(version, [b""])))
+        for version in {cidr.version for cidr in pods}
+    )

@@ -16,13 +16,12 @@ The table (inet antrea) is replaced in one transaction whenever its text changes
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
 from agent.host.tunnelrules import guard_chains, notrack_chains
-from agent.host.unmasqueraded import flush_unmasqueraded
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
 from agent.net.wellknown import MASQUERADED_TTL, UNTRACKED_MAC
@@ -45,21 +44,26 @@ class HostRules:
         self.track_tunnels = True  # until the host's firewall is known to accept untracked packets
         self._complaint = ""
         self._known = False  # whether the table has been set
-        self._missed = False  # unmasqueraded conntrack entries may need flushing
+        self._missed = False  # whether connections may have begun with another masquerade rule, or none
+        self.on_masquerading: Callable[[Collection[IPNetwork]], None] = lambda _: None
+        """Called with all Pod CIDRs after the masquerade rule has appeared or gone."""
         self.failed = False  # the last ``reconcile`` failed and should be retried soon
 
     async def reconcile(self, peers: Iterable[RemoteNode]) -> None:
         """Update the table. A failure is logged once, not raised: Pod-to-Pod traffic works without it."""
         outside = [cidr for peer in peers for cidr in peer.pod_cidrs]
         try:
-            if self.table.disturbed() or (not self._known and not await self.table.exists()):
+            masquerades = not self._config.no_snat
+            if self.table.disturbed() and masquerades:
                 self._missed = True
+            elif not self._known:
+                self._missed |= await self.table.has_chain("translate") != masquerades
             await self.table.replace(
                 await asyncio.to_thread(chains, self._config, outside, self.track_tunnels)
             )
             self._known = True
-            if self._missed and not self._config.no_snat:
-                await self._flush_unmasqueraded([*self._config.pod_cidrs, *outside])
+            if self._missed:
+                self.on_masquerading([*self._config.pod_cidrs, *outside])
         except (NftError, OSError, RuntimeError, TimeoutError) as error:
             self.failed = True
             if str(error) != self._complaint:
@@ -69,11 +73,6 @@ class HostRules:
                 )
             return
         self._complaint, self._missed, self.failed = "", False, False
-
-    async def _flush_unmasqueraded(self, inside: Collection[IPNetwork]) -> None:
-        count = await asyncio.to_thread(flush_unmasqueraded, self._config.pod_cidrs, inside)
-        if count:
-            logger.info("Flushed %d connections that started while the masquerade rule was missing", count)
 
     def _lost(self) -> str:
         lost = [] if self._config.no_snat else ["pods do not reach addresses outside the cluster"]

@@ -107,6 +107,10 @@ class Table:
         """Return whether the table or its protected copy exists. Raises like ``replace``."""
         return await _exists(self.name) or bool(self.protection and await _exists(self.name + COPY_SUFFIX))
 
+    async def has_chain(self, name: str) -> bool:
+        """Raises like ``replace``."""
+        return f"chain {name} {{".encode() in await _run("", "--terse", "list", "table", *self.name.split())
+
     async def counters(self) -> list[tuple[int, int]]:
         """Return packets and bytes for each rule with a counter, in order. Raises like ``replace``."""
         listing = await _run("", "--terse", "list", "table", *self.name.split())

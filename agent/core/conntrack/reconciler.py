@@ -29,7 +29,7 @@ logger = log.get(__name__)
 RESYNC = 60.0  # seconds between scans without a request
 MIN_PAUSE, PAUSE_FACTOR = 0.2, 4  # after a scan: seconds, and the multiple of its duration
 RESET_TIME = 5.0  # seconds for which the peers of an ended TCP connection are woken
-RESET_RETRY = 1.0  # seconds
+RETRY = 1.0  # seconds until a correction is checked
 BATCH = 100  # corrections in one step of the event loop
 # A host's entry with exactly this mark is outdated. No entry of OVS has it, because no source is 7.
 OUTDATED = 0x0E61_000F
@@ -199,6 +199,8 @@ class ConntrackReconciler:
                     await pace.yield_to_loop()
         for correction, count in done.items():
             _CORRECTIONS.labels(correction.name.lower()).inc(count)
+        if done[Correction.DELETE] and not addresses:  # packets under way may recreate entries in reverse
+            self._loop.trigger_after(RETRY)
         if done:
             level = log.V(2) if addresses else log.V(0)
             text = "Deleted %d invalid conntrack entries and ended %d connections"
@@ -227,7 +229,7 @@ class ConntrackReconciler:
         await table.delete(delete)
         self._ended_at |= {each.key: loop_time() for each in end if each.protocol == PROTO_TCP}
         if self._waker is not None and (woken := sum(self._waker.wake(each) for each in (*end, *wake))):
-            self._loop.trigger_after(RESET_RETRY)
+            self._loop.trigger_after(RETRY)
             await asyncio.sleep(woken / self._waker.rate)
         return Counter({Correction.DELETE: len(delete), Correction.END: len(end)})
 

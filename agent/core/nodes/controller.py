@@ -104,8 +104,10 @@ class NodeController:
         self._announcement = announcement
         self._pods = pods
         self._loop = ReconcileLoop("nodes", self._sync, expected=_EXPECTED, resync=RESYNC)
-        self._rules = HostRules(config)
-        self._concern = HostSubscription(self._loop.trigger_now, tables=(self._rules.table,), routes=PROTOCOL)
+        self.host_rules = HostRules(config)
+        self._concern = HostSubscription(
+            self._loop.trigger_now, tables=(self.host_rules.table,), routes=PROTOCOL
+        )
         self._informer = Informer("Node", lambda raw: decode_node(raw, config.name))
         self._informer.on_object(self._on_node)
         self._informer.on_change(self._on_batch)
@@ -192,8 +194,8 @@ class NodeController:
 
     def set_tunnel_tracking(self, enabled: bool) -> None:
         """Set whether the host's connection tracking sees the Node's tunnel packets."""
-        if enabled != self._rules.track_tunnels:
-            self._rules.track_tunnels = enabled
+        if enabled != self.host_rules.track_tunnels:
+            self.host_rules.track_tunnels = enabled
             self._loop.trigger_now()
 
     def datapath_restarted(self) -> None:
@@ -215,7 +217,7 @@ class NodeController:
             self.synced.set()  # an unreachable peer must not keep this node's Pods from starting
             raise
         self.synced.set()
-        if self._rules.failed:
+        if self.host_rules.failed:
             raise Retry
 
     async def reconcile(self) -> None:
@@ -239,7 +241,7 @@ class NodeController:
         for part in (
             self._send_flows,
             self._set_routes,
-            self._rules.reconcile,
+            self.host_rules.reconcile,
             self._find_ends,
             self._announce,
         ):

@@ -18,17 +18,21 @@ from runtime import log
 logger = log.get(__name__)
 
 
-async def remove(netlink: Netlink, node: NodeConfig) -> None:
-    """Remove Egress links, routes and nftables tables. Retry on NftError, OSError or TimeoutError."""
+async def remove(netlink: Netlink, node: NodeConfig) -> bool:
+    """Remove Egress links, routes and nftables tables, and return whether there were any.
+
+    Retry on NftError, OSError or TimeoutError.
+    """
     # Egress always creates this link, and it is deleted last. Without it, the routing tables are not ours.
     if EGRESS_LINK not in await netlink.run(lambda _: _links()):
-        return
+        return False
     for name in (snat.TABLE, snat.HANDOVER_TABLE, mac_mark.TABLE, mac_mark.EARLIER_TABLE):
         if await (table := Table(name)).exists():
             await table.remove()
     await EgressRoutes(netlink, node, mac_mark.MACMark(node).rule_match).apply(())
     await netlink.run(_remove_links)
     logger.info("Egress is off: its addresses, rules and routes have been removed")
+    return True
 
 
 def _links() -> dict[str, int]:

@@ -30,6 +30,7 @@ from agent.features.egress.inputs import (
     read_key,
     read_pool,
 )
+from agent.features.egress.marks import MARKS_FILE
 from agent.features.egress.parts import Datapath, Groups, Handover
 from agent.features.egress.placement import needs_node
 from agent.features.egress.pools import Memberlist, Nodes, Pools
@@ -142,7 +143,7 @@ class ExternalIPs:
                 interfaces,
                 datapath,
                 self._reporter,
-                marks=settings.run_dir / "egress-marks",
+                marks=settings.run_dir / MARKS_FILE,
                 numbers=settings.run_dir / "egress-numbers",
                 default_limit=settings.config.egress.most_ips,
                 separate_subnets=settings.gates.enabled("EgressSeparateSubnet"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
 from agent.config import Settings
@@ -9,13 +10,16 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import EgressProvider, RoutedEncryption, TunnelEncryption
 from agent.features.egress import cleanup, replies
+from agent.features.egress.connections import EgressConnections
 from agent.features.egress.externalips import ExternalIPs
 from agent.features.egress.flows import EgressFlows
 from agent.features.egress.hostips import EgressRoutes, HostAddresses
 from agent.features.egress.hostips.routes import TABLES
+from agent.features.egress.marks import MARKS_FILE, Marks
 from agent.features.egress.memberlist.client import Memberlist
 from agent.features.egress.parts import Datapath, Handover
 from agent.features.egress.snat import SourceNAT
+from agent.features.egress.usage import Usage
 from agent.host.hostwatch import HostSubscription
 from agent.host.mac_mark import MACMark
 from agent.net.model import IPAddress
@@ -114,9 +118,17 @@ class Egress(Feature, EgressProvider):
         await self.ips.known()
 
     async def after_prune(self) -> None:
-        agent = self.agent
         if self.ips.egress is None:  # and no flow marks packets any more
-            agent.supervisor.start("no-egress", lambda: cleanup.remove(agent.host, agent.node))
+            self.agent.supervisor.start("no-egress", self._clean_up)
+
+    async def _clean_up(self) -> None:
+        agent, nothing = self.agent, Usage(self.agent.node.name)
+        if await cleanup.remove(agent.host, agent.node):
+            marks = await asyncio.to_thread(Marks, agent.settings.run_dir / MARKS_FILE)
+            connections = EgressConnections(agent.conntrack, agent.interfaces, lambda: [nothing])
+            connections.applied(
+                nothing, [each.ip for each in marks.others(())], agent.local_addresses.assigned
+            )
 
     async def before_traffic(self, pod_uid: str) -> bool:
         return await self.ips.before_traffic(pod_uid)

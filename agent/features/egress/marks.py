@@ -15,6 +15,8 @@ from runtime import log
 
 logger = log.get(__name__)
 
+MARKS_FILE = "egress-marks"  # in the run directory
+
 
 class Marks(ConjunctionIds):
     """Allocates a persistent packet mark for each Egress IP, keyed by the IP as a string."""

@@ -8,6 +8,7 @@ from agent.core.nodes.source import NodeSource
 from agent.datapath.pipeline.client import Moment
 from agent.datapath.underlay import remove_underlay
 from agent.features.peers import restored
+from agent.features.peers.masquerading import MasqueradedConnections
 from agent.features.peers.released import ReleasedPodCIDRs
 from agent.host import hostrules
 from runtime import log
@@ -27,6 +28,10 @@ class Peers(Feature):
         super().__init__(agent)
         self._source = NodeSource(agent.kube, agent.nodes, agent.nodes.cluster_size)
         agent.policies.watcher.nodes = self._source
+        connections = MasqueradedConnections(
+            agent.conntrack, agent.node, lambda: agent.local_addresses.assigned
+        )
+        agent.nodes.host_rules.on_masquerading = connections.note_change
         if (underlay := agent.underlay) is not None:
             restoration = agent.switch.programmer.restoration
             restoration.on(Moment.BEFORE_FLOWS, "the tunnels' way out", underlay.restore)

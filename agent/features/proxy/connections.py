@@ -19,11 +19,12 @@ from agent.features.proxy.load_balancer_flows import PROTOCOLS
 from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
 from agent.net.model import IPAddress, ServiceName
 from agent.net.protocols import PROTO_UDP
-from agent.net.wellknown import VIRTUAL_NODE_IP
+from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
 
 Address = tuple[int, bytes | int, int]  # protocol, IP and port; a NodePort has its IP version for the IP
+Tuple = tuple[int, bytes, int, bytes, int]  # protocol, source and destination
 
-_SERVICE = r.SERVICE_MARK.mask
+_SERVICE, _SNAT = r.SERVICE_MARK.mask, r.SNAT_MARK.mask
 _VIRTUAL = frozenset(ip.packed for ip in VIRTUAL_NODE_IP.values())
 
 
@@ -53,11 +54,13 @@ class ServiceConnections:
         self._slices = slices
         self._node_addresses = node_addresses
         self._gateways = {ip.packed for ip in gateway_ips}
+        self._sources = self._gateways.union(ip.packed for ip in VIRTUAL_IP.values())  # of source NAT
         self._of_ended_services = of_ended_services
         self._known = False  # until the first ``apply``, every entry would look invalid
         self._ports: dict[PortKey, list[BalancedPort]] = {}  # each version that OVS may have
         self._listeners: dict[Address, list[_Listener]] = {}
         self._failed = Pending[tuple[str, bytes]](reconciler)  # endpoints that left a Service while down
+        self._outdated = Pending[Tuple](reconciler)
         reconciler.checks.append(self)
 
     def expect(self, changes: Changes) -> None:
@@ -98,7 +101,7 @@ class ServiceConnections:
 
     def service_of(self, entry: Entry) -> tuple[ServiceName | None, bool]:
         """Return the Service of a load-balanced connection, and whether it has used an external address."""
-        for key, _, frontend in self._find(entry, True):
+        for key, _, frontend in self._balancing(entry):
             return ServiceName(key.namespace, key.service), frontend.external
         return None, False
 
@@ -111,17 +114,22 @@ class ServiceConnections:
                     _Listener(key, port, frontend)
                 )
 
-    def _find(self, entry: Entry, at_node: bool) -> list[_Listener]:
-        found = self._listeners.get((entry.protocol, entry.destination, entry.port))
-        if found is None and at_node:
-            found = self._listeners.get((entry.protocol, entry.version, entry.port))
+    def _find(self, protocol: int, ip: bytes, port: int, at_node: Collection[bytes]) -> list[_Listener]:
+        found = self._listeners.get((protocol, ip, port))
+        if found is None and ip in at_node:
+            found = self._listeners.get((protocol, 4 if len(ip) == 4 else 6, port))
         return found or []
+
+    def _balancing(self, entry: Entry) -> list[_Listener]:
+        """Return the frontends of a load-balanced connection, which may have used any address of the Node."""
+        return self._find(entry.protocol, entry.destination, entry.port, (entry.destination,))
 
     def judge(self) -> Judge | None:
         if not self._known:
             return None
         at_node = _VIRTUAL.union(ip.packed for ip in self._node_addresses())
         failed = self._failed.current()
+        outdated = set(self._outdated.current())
         failed_ips = {ip for _, ip in failed}
         listed = functools.cache(self._listed)
         chosen: dict[int, tuple[object, set[tuple[bytes, int]]]] = {}
@@ -143,12 +151,14 @@ class ServiceConnections:
             return endpoint is not None and endpoint.serving and endpoint.terminating
 
         def judge(entry: Entry) -> Correction | None:
+            if entry.mark & _SNAT and (correction := self._judge_source(entry, outdated)):
+                return correction
             if entry.is_stream:
                 if entry.responder not in failed_ips or not (
                     entry.mark & _SERVICE and entry.zone in BRIDGE_ZONES
                 ):
                     return None
-                for key, _, _ in self._find(entry, True):
+                for key, _, _ in self._balancing(entry):
                     if (_service(key), entry.responder) in failed and entry.responder not in listed(key):
                         return Correction.END if entry.is_open_tcp else Correction.DELETE
                 return None
@@ -161,15 +171,35 @@ class ServiceConnections:
             elif entry.zone not in BRIDGE_ZONES:
                 return None
             elif not entry.mark & _SERVICE:  # with direct server return, no entry is translated
-                listeners = self._find(entry, entry.destination in at_node)
+                listeners = self._find(entry.protocol, entry.destination, entry.port, at_node)
+                # A reply that was under way can recreate a deleted entry in the other direction.
+                listeners = listeners or self._find(entry.protocol, entry.source, entry.source_port, at_node)
                 invalid = any(not each.frontend.direct_return for each in listeners)
-            elif listeners := self._find(entry, True):
+            elif listeners := self._balancing(entry):
                 invalid = not any(serves(each, entry) for each in listeners)
             else:
                 invalid = self._of_ended_services or entry.protocol != PROTO_UDP
             return Correction.DELETE if invalid else None
 
         return judge
+
+    def _judge_source(self, entry: Entry, outdated: Collection[Tuple]) -> Correction | None:
+        """Find connections with the gateway IP of an earlier Pod CIDR. Only their entry for source NAT shows
+        that, so the next scan corrects it together with the connection's first entry.
+        """
+        after_dnat = entry.protocol, entry.source, entry.source_port, entry.responder, entry.responder_port
+        if entry.zone in BRIDGE_ZONES:
+            if after_dnat not in outdated:
+                return None
+            return Correction.END if entry.is_open_tcp else Correction.DELETE
+        # Multi-cluster gateways use this zone too, without the mark of Services.
+        is_own = entry.zone == r.SNAT_ZONE[entry.version] and entry.mark & _SERVICE
+        if not is_own or entry.reply_to in self._sources:
+            return None
+        if after_dnat in outdated:
+            return Correction.DELETE
+        self._outdated.add([after_dnat])
+        return None
 
     def _listed(self, key: PortKey) -> dict[bytes, SliceEndpoint]:
         return {each.ip.packed: each for each in endpoints_of(self._slices(_service(key)), key.version)}

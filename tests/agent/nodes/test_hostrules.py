@@ -12,6 +12,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from agent.core.conntrack.reconciler import ConntrackReconciler
+from agent.features.peers.masquerading import MasqueradedConnections
 from agent.host.hostrules import HostRules, ruleset
 from agent.net.model import NodeConfig
 from tests.support.ovs import Namespace, unique
@@ -137,11 +139,11 @@ async def test_without_nft_the_agent_goes_on(
 
 
 @pytest.mark.lab
-@pytest.mark.parametrize("failing", [None, "nft.Table._list", "hostrules.flush_unmasqueraded"])
-async def test_connections_that_left_without_the_rules_begin_anew(
+@pytest.mark.parametrize("failing", [None, "nft.Table._list"])
+async def test_open_udp_flow_follows_the_masquerade_rule(
     monkeypatch: pytest.MonkeyPatch, failing: str | None
 ) -> None:
-    """A pod that goes on sending from one port is known by the node's address once the rules are back."""
+    """The Pod keeps one source port while the rule is missing, installed, and turned off with noSNAT."""
     with Namespace(unique("aocn")) as outside, Namespace(unique("aocn")) as node:
         node.run("ip", "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", outside.name)
         for host, address in ((outside, "192.0.2.9/24"), (node, "192.0.2.1/24"), (node, "10.77.1.5/32")):
@@ -159,14 +161,20 @@ async def test_connections_that_left_without_the_rules_begin_anew(
             server.bind(("192.0.2.9", 9999))
             server.settimeout(10)
             pod.bind(("10.77.1.5", 5555))
-            seen, rules = [], HostRules(CONFIG)
-            for _ in range(2):
+            seen = []
+            for config in (CONFIG, replace(CONFIG, no_snat=True), CONFIG):
                 pod.sendto(b"?", ("192.0.2.9", 9999))
                 seen.append(server.recvfrom(10)[1][0])
+                rules, reconciler = HostRules(config), ConntrackReconciler()
+                check = MasqueradedConnections(
+                    reconciler, config, lambda: [ipaddress.ip_address("192.0.2.1")]
+                )
+                rules.on_masquerading = check.note_change
                 with inside(node.path):
                     if failing:
                         with monkeypatch.context() as patch:
                             patch.setattr(f"agent.host.{failing}", Mock(side_effect=TimeoutError))
                             await rules.reconcile([])
                     await rules.reconcile([])
-        assert seen == ["10.77.1.5", "192.0.2.1"]
+                    await reconciler.scan()
+        assert seen == ["10.77.1.5", "192.0.2.1", "10.77.1.5"]

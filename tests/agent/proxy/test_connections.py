@@ -70,6 +70,7 @@ class Proxy(ConntrackReconciler):
         (to("10.96.0.9:53", 1), DELETE),  # its Service is gone
         (to(CLUSTER_IP), DELETE),  # older than its Service
         (to(NODE_PORT), DELETE),
+        (entry(CLUSTER_IP, "10.0.9.9:1000", mark=2), DELETE),  # created by a late reply
         (to("198.51.100.1:30053"), None),  # not this Node's address
         (to("10.96.0.9:53"), None),
         (to(CLUSTER_IP, 2, zone=r.SNAT_ZONE[4]), None),
@@ -159,3 +160,20 @@ def test_tcp_ends_only_when_its_endpoint_is_removed_while_it_does_not_serve(cond
     assert proxy.verdict(connection) is expected
     proxy.list(ready=True)  # it has only moved between slices
     assert proxy.verdict(connection) is None
+
+
+@pytest.mark.parametrize(("fields", "correction"), [({}, DELETE), (OPEN, END)])
+def test_connection_with_an_earlier_gateway_ip_is_corrected_in_both_zones(fields, correction):
+    proxy = Proxy(gateway_ips=[ip_address("10.0.2.1")]).commit(port(1))
+    mark = r.SERVICE_MARK.mask | r.SNAT_MARK.mask
+    first = to(VIRTUAL, 1, mark=mark | r.FROM_GATEWAY, **fields)
+
+    def verdicts(gateway, mark=mark):
+        second = to("10.0.0.1:5353", mark=mark, zone=r.SNAT_ZONE[4], reply_to=gateway, **fields)
+        judge = proxy.check.judge()
+        return judge(second), judge(first)
+
+    for _ in range(2):
+        assert verdicts("192.0.2.1", r.SNAT_MARK.mask) == (None, None)  # of a multi-cluster gateway
+    assert [verdicts(gateway) for gateway in ("10.0.2.1", "169.254.0.253", "10.0.1.1")] == [(None, None)] * 3
+    assert verdicts("10.0.1.1") == (DELETE, correction)
