@@ -117,6 +117,23 @@ async def test_the_example_among_the_kinds_of_policies(site: Site) -> None:
         await site.packets({sent: "Allow" if word == "allowed" else "Reject"})
 
 
+async def test_an_annotated_policy_resets_open_connections_except_those_that_bypass_policies(
+    site: Site,
+) -> None:
+    spec = {"priority": 1, "appliedTo": [sets.selecting("vm-1")], "ingress": [{"action": "Drop"}]}
+    policy = annotated(
+        sets.manifest("NetworkPolicy", "quarantine", spec), "end", "policy.antrea.io/open-connections"
+    )
+    await site.packets({probe(site.outside, site.vm, 5432): "Allow"})
+    with connected(site, 5432) as denied, connected(site, 22) as bypassing:
+        assert answers(denied)
+        assert answers(bypassing)
+        await site.enforce(policy)
+        with pytest.raises(ConnectionResetError):
+            denied.recv(1)
+        assert answers(bypassing)
+
+
 async def test_a_staged_policy_is_logged_and_stops_nothing(site: Site) -> None:
     rules = {name: [{"name": name, "action": "Drop"}] for name in ("ingress", "egress")}
     spec = {"priority": 1, "appliedTo": [sets.selecting("vm-1")], **rules}

@@ -321,10 +321,15 @@ def test_open_flows_follow_the_egress_that_applies(cluster):
             spec = {"appliedTo": {"podSelector": {"matchLabels": {"egress": name}}}, "egressIP": ip}
             cluster.apply([document("Egress", f"{name}{version}", spec | {"externalIPPool": cluster.name})])
 
+    kept, taken_over = ([cluster.open(pod, "outside", ip, TCP) for ip in SERVERS] for pod in (near, far))
+    kept += [cluster.open(far, near, ip, TCP) for ip in near.ips]
     for name, ips in addresses.items():
         for pod in (near, far):
             cluster.label(pod, egress=name)
             wait_until_seen_as(pod.node, ips)
+    for sock, _ in taken_over:
+        assert_reset(sock)
+    exchange(kept)
 
     streams = [cluster.open(near, "outside", ip, TCP) for ip in SERVERS]
     cluster.label(near, egress=None)
@@ -439,7 +444,7 @@ def test_quarantine_ends_the_connections_that_it_denies_and_no_others(cluster):
     cluster.policy("ClusterNetworkPolicy", cluster.name, END, **rules)
     assert_ended(denied)
     for client, server in denied:
-        if client.type == TCP and server.getsockname()[0] in suspect.ips:
+        if client.type == TCP:
             assert_reset(server)
     assert not any(ping(sock, ip, next(sequence)) for ip, sock in pings.items())
     exchange(kept)

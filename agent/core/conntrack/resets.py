@@ -3,6 +3,9 @@
 A peer accepts only a reset with the exact sequence number, which conntrack does not reveal. So each packet of
 an ended connection is answered with a reset. An idle peer is first sent a SYN, to which it must respond with
 an acknowledgement (RFC 5961). Other conntrack tables on the way pass that SYN without a window check.
+
+That acknowledgement also has the number that the other peer expects, so it continues as a reset. Only the
+response to a SYN may do that, or a Pod could send data in the sequence numbers of resets.
 """
 
 from __future__ import annotations
@@ -31,7 +34,8 @@ from agent.net.reject_packets import TTL, refusal
 
 _OWNER = "ended-connections"
 _PRIORITY = HIGH + 50  # before all flows that forward a known connection
-_SYN, _ACK = 0x02, 0x10
+_SYN, _RST, _ACK = 0x02, 0x04, 0x10
+_MAX_AWAITED = 4096
 _TAGGED = 0x1000
 
 
@@ -41,6 +45,7 @@ class Resets:
         self._programmer = programmer
         self._node = node = programmer.node
         self._interfaces = interfaces
+        self._awaited: dict[tuple[bytes, int, bytes, int], None] = {}  # responses, after NAT; oldest first
         programmer.set_flows(_OWNER, list(_flows(programmer.builder(cookies.Category.DEFAULT), node.meters)))
         if node.meters:
             programmer.want_meter(_OWNER, meter(RESET_METER, packet_ins.rate))
@@ -58,13 +63,17 @@ class Resets:
         sent = 0
         if way := self._way_to_client(entry):
             header = tcp_header(entry.port, entry.source_port, sequence=0, acknowledged=0, flags=_SYN | _ACK)
+            self._awaited[entry.source, entry.source_port, entry.responder, entry.responder_port] = None
             sent += self._probe(entry.destination, entry.source, header, *way)
         if server := self._interfaces.by_ip(address(entry.responder)[0]):
             header = tcp_header(
                 entry.source_port, entry.responder_port, sequence=0, acknowledged=0, flags=_SYN
             )
             actions = _source_nat(entry.mark, entry.version) + a.output(server.ofport)
+            self._awaited[entry.destination, entry.port, entry.source, entry.source_port] = None
             sent += self._probe(entry.source, entry.responder, header, server.mac, actions)
+        while len(self._awaited) > _MAX_AWAITED:
+            del self._awaited[next(iter(self._awaited))]
         return sent
 
     def _way_to_client(self, entry: Entry) -> tuple[str, bytes] | None:
@@ -87,6 +96,10 @@ class Resets:
         packet = Packet(event.packet)
         if (reset := refusal(packet, packet.frame[6:12], packet.frame[:6])) is None:
             return
+        ends = packet.source, packet.source_port, packet.destination, packet.destination_port
+        if ends in self._awaited:
+            del self._awaited[ends]
+            self._programmer.send(lambda xid: messages.resume(xid, event.properties_with(_as_reset(packet))))
         port, registers = event.registers()
         way = a.ct(r.ZONE[packet.version], nat=a.nat())  # the packet has been translated, so this reverses it
         if int.from_bytes(event.value(f.CT_STATE) or b"") & f.CT_RPL:
@@ -104,14 +117,26 @@ class Resets:
         )
 
 
+def _as_reset(packet: Packet) -> bytes:
+    sequence = int.from_bytes(packet.payload[4:8])
+    header = tcp_header(
+        packet.source_port, packet.destination_port, sequence=sequence, acknowledged=0, flags=_RST
+    )
+    return frame(
+        packet.frame[:6], packet.frame[6:12], packet.source, packet.destination, f.PROTO_TCP, header, TTL
+    )
+
+
 def _source_nat(mark: int, version: int) -> bytes:
     """Return the action that gives a request its translated source, if the connection has one."""
     return a.ct(r.SNAT_ZONE[version], nat=a.nat()) if mark & r.SNAT_MARK.mask else b""
 
 
 def _flows(build: Builder, metered: bool) -> Iterator[Flow]:
-    report = (a.meter(RESET_METER) if metered else b"", a.controller(CONTROLLER_ID, bytes((Category.RESET,))))
-    ended = (m.ct_state("+trk"), r.ENDED_MARK.match(1))
+    pause = a.controller(CONTROLLER_ID, bytes((Category.RESET,)), pause=True)
+    again = a.resubmit(build.layout.number(t.CONNTRACK_STATE))
+    report = (a.meter(RESET_METER) if metered else b"", pause, r.REJECTION.load(1), again)
+    ended = (m.ct_state("+trk"), r.ENDED_MARK.match(1), r.REJECTION.match(0))
     for version in families(build.layout):
         yield build.flow(t.CONNTRACK_STATE, _PRIORITY, m.ip(version), *ended)
         yield build.flow(

@@ -1,7 +1,8 @@
 """Define which of the host's conntrack entries agree with the Egresses (see agent/core/conntrack/README.md).
 
-This check finds the connections that have an Egress IP and should not. Those that need another one are found
-by rules in ``snat``. The entries of an IP that has only moved to another Node stay, for the handover.
+This check finds the connections that have an Egress IP and should not, and the TCP connections that an Egress
+takes over. Rules in ``snat`` find the other ones that need a local Egress IP. The entries of an IP that has
+only moved to another Node stay, for the handover.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ class EgressConnections:
         self._host_ips: set[bytes] = set()
         self._applied: object = None
         self._ips: set[bytes] = set()
+        self._request = reconciler.request
         # A deleted Egress leaves no trace, and an address of the host may also be used for masquerading.
         self._changed = Pending[bytes](reconciler)
         reconciler.checks.append(self)
@@ -43,13 +45,18 @@ class EgressConnections:
         if self._applied != (applied := (usage.decision.pods, usage.decision.ips, usage.excepted)):
             self._applied = applied
             self._changed.add(before | self._ips)
+            if usage.decision.pods:
+                self._request()
 
     def judge(self) -> Judge | None:
         usages, changed = list(self._usages()), self._changed.current()
-        if not (self._ips or changed):
+        if not (self._ips or changed or usages[0].decision.pods):
             return None
         existing = {ip.packed for usage in usages for each in usage.egresses.values() if (ip := each.ip)}
         pods = {ip.packed: pod.key for pod in self._interfaces for ip in pod.ips}
+
+        # Without ``rebind``, a local Egress IP leaves a TCP connection the address of the host.
+        lenient = {local.ip.packed for usage in usages for local in usage.decision.ips if not local.rebind}
 
         @functools.cache
         def expected(source: bytes, destination: bytes) -> list[Collection[bytes]]:
@@ -58,11 +65,15 @@ class EgressConnections:
 
         def judge(entry: Entry) -> Correction | None:
             used = entry.reply_to
-            if entry.zone != HOST_ZONE or entry.responder != entry.destination:
+            if entry.zone != HOST_ZONE or entry.responder != entry.destination or used == entry.source:
                 return None
-            if used == entry.source or not (used in existing or used in changed):
+            if used in self._host_ips and entry.is_stream:
+                if entry.source in pods and entry.is_open_tcp:
+                    choices = expected(entry.source, entry.destination)
+                    if all(ips and used not in ips and lenient.isdisjoint(ips) for ips in choices):
+                        return Correction.END
                 return None
-            if used in self._host_ips and (entry.is_stream or used not in changed):
+            if used not in changed and (used in self._host_ips or used not in existing):
                 return None
             if entry.source not in pods:
                 return None if used in existing or used in self._host_ips else Correction.DELETE

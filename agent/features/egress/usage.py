@@ -37,14 +37,15 @@ class Usage:
     def addresses(self, way: Way, destination: IPAddress) -> Collection[bytes]:
         """Return the packed Egress IPs that a local Pod's connection may have."""
         name = lookup(self.decision.tables.get(way, {}), destination)
-        return self._addresses.get(name, ()) if name and not self._is_excepted(destination) else ()
+        ips = self._addresses.get((name, destination.version), ())
+        return ips if name and not self._is_excepted(destination) else ()
 
     @cached_property
-    def _addresses(self) -> dict[str, set[bytes]]:
-        found: dict[str, set[bytes]] = {}
+    def _addresses(self) -> dict[tuple[str, int], set[bytes]]:
+        found: dict[tuple[str, int], set[bytes]] = {}
         for egress in self.egresses.values():
             if ip := egress.ip:
-                found.setdefault(egress.name, set()).add(ip.packed)
+                found.setdefault((egress.name, ip.version), set()).add(ip.packed)
         return found
 
     def of_mark(self, mark: int) -> UsedEgress | None:
