@@ -10,7 +10,7 @@ from agent.core.api.startup_status import StartupStatus
 from agent.core.connection import ControllerConnection, FixedController, Locator
 from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.conntrack.resets import Resets
-from agent.core.conntrack.userspace import UserspaceTable
+from agent.core.conntrack.sctp import UserspaceTableWithSCTP
 from agent.core.context import Agent
 from agent.core.interfaces import InterfaceStore
 from agent.core.knowncontroller import KnownController
@@ -184,11 +184,12 @@ async def _controller(supervisor: Supervisor, settings: Settings, kube: RestClie
 
 
 def _conntrack(switch: Switch, interfaces: InterfaceStore) -> ConntrackReconciler:
-    programmer, table = switch.programmer, None
-    if programmer.node.userspace_datapath:
-        table = UserspaceTable(programmer.restoration.control, programmer.send)
+    programmer = switch.programmer
+    table = UserspaceTableWithSCTP(programmer) if programmer.node.userspace_datapath else None
     resets = Resets(programmer, switch.packet_ins, interfaces)
-    return ConntrackReconciler(table, resets, programmer.wait_enforced)
+    reconciler = ConntrackReconciler(table, resets, programmer.wait_enforced)
+    switch.when_back("the conntrack scan", reconciler.on_ovs_restart)
+    return reconciler
 
 
 def _nodes(

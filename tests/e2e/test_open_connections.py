@@ -1,4 +1,4 @@
-"""Connections that stay open while the cluster changes. The kernel tier runs these tests too."""
+"""Connections that stay open while the cluster changes. The kernel tier runs most of these tests too."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ import pytest
 from client.resources import EGRESSES
 from lab import apply, pods
 from lab.addressing import OUTSIDE
+from lab.nodes import sctp
 from tests.e2e.flowlab import outside
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, is_readable, selecting
+from tests.e2e.test_restarts import kill_and_wait, wait_until_connections_are_known
 from tests.support.lab import running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -34,6 +36,7 @@ class Cluster(MovingEgress):
 
     def __init__(self, lab, name):
         super().__init__(lab, name, [])
+        self.kills = 0  # of ovs-vswitchd
 
     def add_pods(self, **nodes):
         keys = [f"default/{self.name}-{name}" for name in nodes]
@@ -159,8 +162,13 @@ def lab():
 
 @pytest.fixture
 def cluster(lab):
+    def crashes():
+        return sum(int(lab.process(f"{node}/ovs-vswitchd")["restarts"]) for node in lab.directory.nodes())
+
+    before = crashes()
     with Cluster(lab, f"open{fresh_port()}") as made:
         yield made
+    assert crashes() == before + made.kills
 
 
 def exchange(pairs):
@@ -185,7 +193,8 @@ def passing(pairs):
         with suppress(OSError):
             end.send(message)
     arrived = set()
-    is_readable(ends[-1])
+    if ends:
+        is_readable(ends[-1])
     for end in ends:
         end.settimeout(None)
         with suppress(OSError):
@@ -473,3 +482,64 @@ def test_kubernetes_policy_ends_only_the_connections_in_its_direction(cluster):
 
     assert_ended(inbound)
     exchange(outbound)
+
+
+def test_restored_entries_of_the_userspace_datapath_stay_valid_or_ended(cluster):
+    client, old, new, closed = cluster.add_pods(client="node-1", old="node-2", new="node-2", closed="node-1")
+    port = fresh_port()
+    ips = cluster.service("restored", port)["clusterIPs"]
+    cluster.endpoints("restored", port, (old, {"ready": True}))
+    idle = [cluster.open(client, old, ip, TCP, port) for ip in ips]
+    inbound = cluster.service("closed", port, selector=closed.labels)["clusterIPs"]
+    ended = [cluster.open(client, closed, ip, UDP, port) for ip in inbound]
+    later = [cluster.open(old, client, ip, TCP) for ip in client.ips]
+    deny = {"priority": 1, "ingress": [{"action": "Drop"}]}
+    cluster.policy(
+        "NetworkPolicy", "first", END, **deny, appliedTo=[{"podSelector": {"matchLabels": closed.labels}}]
+    )
+    assert_ended(ended)
+    wait_until_connections_are_known(cluster.lab, "node-1")
+
+    cluster.kills += 1
+    kill_and_wait(cluster.lab, "node-1/ovs-vswitchd")
+    cluster.endpoints("restored", port, (new, {"ready": True}))
+    wait_for_scan(cluster, client, new)
+
+    assert passing([pair[::-1] for pair in ended]) == set()
+    exchange(pair[::-1] for pair in idle)
+    cluster.policy(
+        "NetworkPolicy", "second", END, **deny, appliedTo=[{"podSelector": {"matchLabels": client.labels}}]
+    )
+    assert_ended(later)
+
+
+def test_quarantine_stops_the_replies_of_an_sctp_server_on_the_userspace_datapath(cluster):
+    server, client = cluster.add_pods(server="node-1", client="node-2")
+    ends = [
+        [cluster.socket(pod, ip, socket.SOCK_RAW, sctp.PROTOCOL) for pod in (client, server)]
+        for ip in server.ips
+    ]
+    tags = itertools.count(1)
+
+    def arrives(sender, receiver, ip, ports):
+        packet = sctp.encode(sctp.Packet(*ports, 0, sctp.INIT_ACK, next(tags)))
+        sender.sendto(packet, (ip, 0))
+        while is_readable(receiver):
+            if receiver.recv(200).endswith(packet):
+                return True
+        return False
+
+    def replies():
+        return [arrives(*pair[::-1], ip, (7000, 7001)) for pair, ip in zip(ends, client.ips, strict=True)]
+
+    for pair, ip in zip(ends, server.ips, strict=True):
+        wait_until(lambda pair=pair, ip=ip: arrives(*pair, ip, (7001, 7000)), timeout=TIMEOUT)
+    rules = {"priority": 1, "appliedTo": [{"podSelector": {"matchLabels": server.labels}}]}
+    rules |= {direction: [{"action": "Drop"}] for direction in ("ingress", "egress")}
+    cluster.policy("NetworkPolicy", cluster.name, {}, **rules)
+    wait_for_answers([lambda: cluster.fresh(client, server.ips[0])], "")
+    assert replies() == [True, True]
+
+    cluster.policy("NetworkPolicy", cluster.name, END, **rules)
+
+    wait_until(replies, equals=[False, False], timeout=TIMEOUT)

@@ -22,7 +22,8 @@ from typing import Any
 import pytest
 import yaml
 
-from agent.datapath.pipeline import retired_counters
+from agent.datapath.pipeline import conntrack, retired_counters
+from agent.datapath.pipeline.snapshot_file import SnapshotFile
 from client.resources import SERVICES
 from lab.handle import Lab
 from lab.inventory import LabPod
@@ -178,16 +179,13 @@ def list_messages(lab: Lab, node: str) -> None:
 
 
 def wait_until_connections_are_known(lab: Lab, node: str) -> None:
-    """Until the agent has a snapshot of those that are there now: it has read one when it asks for the next.
-    The more connections earlier tests have left, the rarer snapshots are."""
-    log = lab.directory.node(node).log / "ovs-vswitchd.log"
-    before = log.stat().st_size
-    lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:dbg"])
-    wait_until(
-        lambda: log.read_bytes().count(b"received request dpctl/dump-conntrack", before) >= 2,
-        f"the agent of {node} takes snapshots",
-    )
-    lab.run_on_node(node, ["ovs-appctl", "vlog/set", "unixctl:console:info"])
+    """Wait until the agent's snapshot has the present connections, or they have gone."""
+
+    def present() -> set[conntrack.Connection]:
+        return set(conntrack.parse(lab.run_on_node(node, ["ovs-appctl", "dpctl/dump-conntrack"]).stdout))
+
+    file, wanted = SnapshotFile(lab.directory.node(node).run), present()
+    wait_until(lambda: wanted & present() <= set(file.load()), f"the agent of {node} takes a snapshot")
 
 
 def wait_until_up(lab: Lab, process: str, restarts: int, timeout: float = 15.0) -> None:

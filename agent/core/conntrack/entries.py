@@ -95,6 +95,7 @@ class Table(Protocol):
     def scan(self, addresses: Collection[bytes] = ()) -> AsyncGenerator[list[Entry], None]:
         """Yield the entries in small batches. With ``addresses``, entries without one may be left out."""
 
-    async def delete(self, entries: Sequence[Entry]) -> None: ...
+    async def delete(self, entries: Sequence[Entry]) -> int:
+        """Return the number of deleted entries."""
 
     async def mark_ended(self, entries: Sequence[Entry]) -> None: ...

@@ -65,8 +65,8 @@ class KernelTable:
             message = conntrack.lookup(sock, entry.version, conntrack.encode_tuple(*replies), zone)
         return self._read(message)[0] if message else None
 
-    async def delete(self, entries: Sequence[Entry]) -> None:
-        _execute(conntrack.Operation.DELETE, entries)
+    async def delete(self, entries: Sequence[Entry]) -> int:
+        return _execute(conntrack.Operation.DELETE, entries)
 
     async def mark_ended(self, entries: Sequence[Entry]) -> None:
         _execute(conntrack.Operation.UPDATE, entries, _ENDED)
@@ -87,10 +87,11 @@ class KernelTable:
         return entries
 
 
-def _execute(operation: conntrack.Operation, entries: Sequence[Entry], more: bytes = b"") -> None:
+def _execute(operation: conntrack.Operation, entries: Sequence[Entry], more: bytes = b"") -> int:
     errors = conntrack.execute((operation, entry.version, _name(entry) + more) for entry in entries)
     for code in set(errors.values()) - {errno.ENOENT}:
         raise OSError(code, f"the kernel refuses to {operation.name.lower()} a conntrack entry")
+    return len(entries) - len(errors)
 
 
 def _name(entry: Entry) -> bytes:

@@ -27,7 +27,8 @@ from runtime.workqueue import ReconcileLoop
 logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between scans without a request
-MIN_PAUSE, PAUSE_FACTOR = 0.2, 4  # after a scan: seconds, and the multiple of its duration
+MIN_PAUSE, MAX_PAUSE = 0.2, 8.0  # seconds after a scan
+PAUSE_FACTOR = 4  # times its duration
 RESET_TIME = 5.0  # seconds for which the peers of an ended TCP connection are woken
 RETRY = 1.0  # seconds until a correction is checked
 BATCH = 100  # corrections in one step of the event loop
@@ -125,6 +126,9 @@ class ConntrackReconciler:
         """Schedule a scan, because a check may judge differently."""
         self._loop.trigger()
 
+    async def on_ovs_restart(self) -> None:
+        self._loop.trigger_now()  # the restored entries may be older than a correction
+
     def note_synced(self) -> None:
         """Record that all checks know their state, and that the previous agent's flows are gone."""
         self._synced = True
@@ -159,15 +163,16 @@ class ConntrackReconciler:
         """Apply all checks to all entries. Raises OSError and ProgrammerError."""
         self.begun = number = self.begun + 1
         await self._wait_enforced()
+        began = time.monotonic()
         if self._synced or self._judges():
             await self._scan(self._judges, release=self._synced)
+        self._loop.cooldown = min(max(PAUSE_FACTOR * (time.monotonic() - began), MIN_PAUSE), MAX_PAUSE)
         self.finished = number
 
     async def _reconcile(self) -> float | None:
-        began, now = time.monotonic(), loop_time()
+        now, self._loop.cooldown = loop_time(), MIN_PAUSE
         self._ended_at = {key: at for key, at in self._ended_at.items() if now - at < RESET_TIME}
         await self.scan()
-        self._loop.cooldown = max(MIN_PAUSE, PAUSE_FACTOR * min(time.monotonic() - began, RESET_TIME))
         return RESET_TIME if self._ended_at else None
 
     async def _delete_outdated(self) -> float | None:
@@ -199,7 +204,7 @@ class ConntrackReconciler:
                     await pace.yield_to_loop()
         for correction, count in done.items():
             _CORRECTIONS.labels(correction.name.lower()).inc(count)
-        if done[Correction.DELETE] and not addresses:  # packets under way may recreate entries in reverse
+        if done and not addresses:  # packets under way may create the entries again
             self._loop.trigger_after(RETRY)
         if done:
             level = log.V(2) if addresses else log.V(0)
@@ -226,12 +231,12 @@ class ConntrackReconciler:
             elif correction is Correction.DELETE or (release and not correction):
                 delete.append(entry)
         await self._bridge.mark_ended(end)
-        await table.delete(delete)
+        deleted = await table.delete(delete)
         self._ended_at |= {each.key: loop_time() for each in end if each.protocol == PROTO_TCP}
         if self._waker is not None and (woken := sum(self._waker.wake(each) for each in (*end, *wake))):
             self._loop.trigger_after(RETRY)
             await asyncio.sleep(woken / self._waker.rate)
-        return Counter({Correction.DELETE: len(delete), Correction.END: len(end)})
+        return Counter({Correction.DELETE: deleted, Correction.END: len(end)})
 
 
 def _in_bridge(entry: Entry) -> Entry:

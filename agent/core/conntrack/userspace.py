@@ -7,8 +7,10 @@ import socket
 import struct
 import sys
 from collections.abc import AsyncGenerator, Callable, Collection, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from agent.core.conntrack.entries import ANSWERED, CLOSED, ESTABLISHED, SYN_SENT, Entry
 from agent.datapath.openflow.codec import actions as a
@@ -22,6 +24,7 @@ from agent.net.protocols import PROTO_ICMP, PROTO_ICMPV6, PROTO_TCP, PROTO_UDP
 
 _ICMP = (PROTO_ICMP, PROTO_ICMPV6)
 _STATES = {"": 0, "SYN_SENT": SYN_SENT} | dict.fromkeys(("CLOSED", "TIME_WAIT", "FIN_WAIT_2"), CLOSED)
+_ECHO_REPLY = 129 << 8
 _MAC = bytes.fromhex("020000000001")
 
 
@@ -43,22 +46,41 @@ class UserspaceTable:
         except unixctl.UnixctlError as error:
             raise OSError(str(error)) from error
 
-    async def delete(self, entries: Sequence[Entry]) -> None:
-        try:
-            for entry in entries:
-                # Without the datapath's name, which Open vSwitch 3.1 would take for a part of the tuple.
-                with suppress(unixctl.Refusal):  # the entry is gone
-                    await unixctl.call(
-                        self._control(), "dpctl/flush-conntrack", f"zone={entry.zone}", _tuple(entry)
-                    )
-        except unixctl.UnixctlError as error:
-            raise OSError(str(error)) from error
+    async def delete(self, entries: Sequence[Entry]) -> int:
+        deleted = 0
+        for entry in entries:
+            if entry.protocol == PROTO_ICMPV6:
+                # The command aborts Open vSwitch 3.1. A forced commit in reverse deletes the entry, and an
+                # echo reply cannot create another.
+                kind = _ECHO_REPLY | entry.port & 0xFF
+                reply = replace(entry, source=entry.responder, destination=entry.reply_to, port=kind)
+                self._commit(reply, a.ct(entry.zone, commit=True, force=True))
+            elif entry.protocol == 0:  # the command would take it for any protocol
+                await self.mark_ended([entry])
+            else:
+                deleted += await self._flush(entry)
+        return deleted
 
     async def mark_ended(self, entries: Sequence[Entry]) -> None:
         """Commit a packet of each connection with the mark, because no command changes an entry."""
         for entry in entries:
-            if not self._send(functools.partial(_marking, entry)):
-                raise OSError("ovs-vswitchd is disconnected or busy")
+            self._commit(entry, a.ct(entry.zone, commit=True, execute=ENDED_MARK.load(1)))
+
+    async def _flush(self, entry: Entry) -> bool:
+        try:
+            # Without the datapath's name, which Open vSwitch 3.1 would take for a part of the tuple.
+            await unixctl.call(self._control(), "dpctl/flush-conntrack", f"zone={entry.zone}", _tuple(entry))
+        except unixctl.Refusal:  # the entry is gone
+            return False
+        except unixctl.UnixctlError as error:
+            raise OSError(str(error)) from error
+        return True
+
+    def _commit(self, entry: Entry, action: bytes) -> None:
+        if not self._send(
+            lambda xid: messages.packet_out(xid, _packet(entry), action, m.in_port(a.CONTROLLER))
+        ):
+            raise OSError("ovs-vswitchd is disconnected or busy")
 
 
 def _read(line: bytes) -> Entry | None:
@@ -99,13 +121,11 @@ def _tuple(entry: Entry) -> str:
     return f"{ends},ct_nw_proto={entry.protocol},{ports}"
 
 
-def _marking(entry: Entry, xid: int) -> bytes:
+def _packet(entry: Entry) -> bytes:
     if entry.protocol == PROTO_TCP:
         payload = tcp_header(entry.source_port, entry.port, sequence=1, acknowledged=1, flags=0x10)
     elif entry.protocol in _ICMP:
         payload = struct.pack("!H2xH2x", entry.port, entry.source_port)
     else:
         payload = struct.pack("!HHH2x", entry.source_port, entry.port, 8 * (entry.protocol == PROTO_UDP))
-    packet = frame(_MAC, _MAC, entry.source, entry.destination, entry.protocol, payload, 64)
-    mark = a.ct(entry.zone, commit=True, execute=ENDED_MARK.load(1))
-    return messages.packet_out(xid, packet, mark, m.in_port(a.CONTROLLER))
+    return frame(_MAC, _MAC, entry.source, entry.destination, entry.protocol, payload, 64)

@@ -11,14 +11,14 @@ from __future__ import annotations
 import ipaddress
 import re
 import struct
-from collections.abc import Iterable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
 
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec import messages
-from agent.datapath.pipeline.registers import SNAT_ZONE, ZONE
+from agent.datapath.pipeline.registers import ENDED_MARK, SNAT_ZONE, ZONE
 from agent.net.frame import frame, tcp_header
 
 _LINE = re.compile(
@@ -53,10 +53,11 @@ def parse(dump: str, known: Iterable[Connection] = (), *, any_state: bool = Fals
 
     UDP to a Service is load-balanced again instead, because its endpoint may be gone. TCP must be
     established: a SYN that one policy allowed and another denied also has an entry, and restoring it would
-    bypass the policy. Restored entries look unestablished until real packets pass, so those in ``known`` (the
+    bypass the policy. An earlier release's restored entries look unestablished, so those in ``known`` (the
     last snapshot) are kept unless they are closing. A restored UDP entry is safe, because it stays new until
-    a reply passes. Unrecognized lines (other protocols or OVS versions) are skipped. ``any_state`` is for
-    the lines of a stored snapshot, whose TCP state has been checked.
+    a reply passes. An ended connection is always restored, or its server could open it again in reverse.
+    Unrecognized lines (other protocols or OVS versions) are skipped. ``any_state`` is for the lines of a
+    stored snapshot, whose TCP state has been checked.
     """
     lines = dump.splitlines()
     changed = {entry.line: entry for entry in known}
@@ -78,15 +79,20 @@ def parse(dump: str, known: Iterable[Connection] = (), *, any_state: bool = Fals
         balanced = parts.group("dst", "dport") != parts.group("rsrc", "rsport")
         if masked and balanced:  # one action cannot do both SNAT and DNAT
             continue
-        if (masked or balanced) and parts["protocol"] != "tcp":
+        extra = {key: int(value, 0) for key, value in _EXTRA.findall(parts["rest"])}
+        mark, label = extra.get("mark", 0), extra.get("labels", 0)
+        ended = mark & ENDED_MARK.mask
+        if (masked or balanced) and parts["protocol"] != "tcp" and not ended:
             continue
         state = _STATE.search(parts["rest"])
-        if parts["protocol"] == "tcp" and not any_state and (state is None or state[1] != "ESTABLISHED"):
+        if (
+            parts["protocol"] == "tcp"
+            and not (any_state or ended)
+            and (state is None or state[1] != "ESTABLISHED")
+        ):
             key = parts.group("protocol", "src", "dst", "sport", "dport", "zone")
             if key not in before or (state is not None and state[1] in _OVER):
                 continue
-        extra = {key: int(value, 0) for key, value in _EXTRA.findall(parts["rest"])}
-        mark, label = extra.get("mark", 0), extra.get("labels", 0)
         port = max(map(int, parts.group("sport", "dport", "rsport", "rdport")))
         if port >> 16 or mark >> 32 or label >> 128:  # only in a damaged snapshot file
             continue
@@ -141,3 +147,16 @@ def restoring_message(xid: int, connection: Connection) -> bytes:
         execute += a.set_field(f.CT_LABEL, connection.label)
     action = a.ct(connection.zone, commit=True, nat=connection.nat, execute=execute)
     return messages.packet_out(xid, packet(connection), action, m.in_port(a.CONTROLLER))
+
+
+def restoring_messages(next_xid: Callable[[], int], connection: Connection) -> bytes:
+    """Return the packet-outs that recreate an entry. TCP also needs a packet each way to be established."""
+    sent = restoring_message(next_xid(), connection)
+    if connection.protocol == "tcp" and (parts := _LINE.match(connection.line)):
+        ends = map(ipaddress.ip_address, parts.group("rsrc", "rdst"))
+        reply = replace(
+            connection, src=next(ends), dst=next(ends), sport=int(parts["rsport"]), dport=int(parts["rdport"])
+        )
+        for each in (reply, connection):
+            sent += messages.packet_out(next_xid(), packet(each), a.ct(each.zone), m.in_port(a.CONTROLLER))
+    return sent

@@ -397,9 +397,13 @@ class FlowProgrammer:
     async def _in_effect(self, result: CommitResult) -> CommitResult:
         if result.total:
             self._revalidation.note_change()
-            if self._cache is not None:
-                await self._cache.forget()
+            await self.purge_cache()
         return result
+
+    async def purge_cache(self) -> None:
+        """Make the userspace datapath forget its cached flows (see cache.py)."""
+        if self._cache is not None:
+            await self._cache.forget()
 
     def _wake_revalidators(self) -> None:
         """Delete the flows with an unused cookie: any flow modification starts a round of revalidation."""

@@ -111,7 +111,7 @@ class Restoration:
             for start in range(0, len(snapshot), BLOCK):
                 block = snapshot[start : start + BLOCK]
                 connection.send(
-                    b"".join([conntrack.restoring_message(connection.next_xid(), entry) for entry in block])
+                    b"".join([conntrack.restoring_messages(connection.next_xid, entry) for entry in block])
                 )
                 await connection.drain()
             if snapshot:
