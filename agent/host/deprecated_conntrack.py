@@ -1,6 +1,6 @@
 """Released functions that the conntrack reconciler replaces.
 
-The project does not use them. Rows in `compat.renames` give them their old names.
+The agent does not call them. Rows in `compat.renames` give them their old names.
 """
 
 from __future__ import annotations

@@ -18,6 +18,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 
+from agent.host.deprecated_conntrack import flush_unmasqueraded
 from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
@@ -45,8 +46,8 @@ class HostRules:
         self._complaint = ""
         self._known = False  # whether the table has been set
         self._missed = False  # whether connections may have begun with another masquerade rule, or none
-        self.on_masquerading: Callable[[Collection[IPNetwork]], None] = lambda _: None
-        """Called with all Pod CIDRs after the masquerade rule has appeared or gone."""
+        self.on_masquerading: Callable[[Collection[IPNetwork]], None] | None = None
+        """Called with all Pod CIDRs after the masquerade rule has appeared or gone, in place of a flush."""
         self.failed = False  # the last ``reconcile`` failed and should be retried soon
 
     async def reconcile(self, peers: Iterable[RemoteNode]) -> None:
@@ -62,8 +63,11 @@ class HostRules:
                 await asyncio.to_thread(chains, self._config, outside, self.track_tunnels)
             )
             self._known = True
-            if self._missed:
-                self.on_masquerading([*self._config.pod_cidrs, *outside])
+            inside = [*self._config.pod_cidrs, *outside]
+            if self._missed and self.on_masquerading is not None:
+                self.on_masquerading(inside)
+            elif self._missed and masquerades:
+                await asyncio.to_thread(flush_unmasqueraded, self._config.pod_cidrs, inside)
         except (NftError, OSError, RuntimeError, TimeoutError) as error:
             self.failed = True
             if str(error) != self._complaint:

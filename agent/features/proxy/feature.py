@@ -118,5 +118,5 @@ def _host(agent: Agent) -> HostServices:
         node_port_addresses=networks,
         untouched=untouched,
         cluster_ips=watches.cluster_ips,
-        on_node_ports=agent.conntrack.request,
+        conntrack=agent.conntrack,
     )

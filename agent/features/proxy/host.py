@@ -11,7 +11,9 @@ import asyncio
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Set
 
+from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.services.clusterips import ClusterIPs
+from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.host_frontends import HostFrontends
 from agent.features.proxy.hostroutes import PROTOCOL, HostRoutes, remove_routes
@@ -52,14 +54,14 @@ class HostServices:
         node_port_addresses: Collection[IPNetwork] = (),
         untouched: Callable[[], Collection[IPAddress]] = tuple,
         cluster_ips: ClusterIPs | None = None,
-        on_node_ports: Callable[[], None] = lambda: None,
+        conntrack: ConntrackReconciler | None = None,
     ) -> None:
         """Create the reconciler. ``cluster_ips`` has the networks to route into OVS.
 
         ``node_port_addresses`` limits the IPs that serve NodePorts; empty means all. ``untouched`` returns
         the Node and control plane IPs in a stable order. They are never redirected, even as a Service's
-        external IP, because tunnels and the agent's watches depend on them. ``on_node_ports`` is called
-        when the rules redirect more NodePorts or addresses.
+        external IP, because tunnels and the agent's watches depend on them. Without the agent's
+        ``conntrack``, it runs a reconciler of its own.
         """
         # The IPs that serve NodePorts to all clients, including Pods.
         self.addresses: frozenset[IPAddress] = frozenset()
@@ -78,7 +80,10 @@ class HostServices:
         self._expecting = False  # between ``expect`` and ``apply``
         self._table = HostTable(node)
         self._routes = HostRoutes(netlink, node)
-        self._on_node_ports = on_node_ports
+        self._conntrack = conntrack or ConntrackReconciler()
+        self._check = (
+            None if conntrack else ServiceConnections(self._conntrack, node_addresses=lambda: self._reached)
+        )
         self._watch = netlink.watch.follow(HostSubscription(addresses=True, routes=PROTOCOL))
         self._table_loop = ReconcileLoop("service-nftables", self._repair_table, at_start=False)
         netlink.watch.follow(HostSubscription(self._table_loop.trigger, tables=(self._table.table,)))
@@ -115,6 +120,8 @@ class HostServices:
                     self._health.put(key, port)
                 if pace.due():
                     await pace.yield_to_loop()
+            if self._check is not None:
+                self._check.apply(changes)
             self._expecting = False
             if self._asked:
                 await self._bring_about()
@@ -134,6 +141,8 @@ class HostServices:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._follow_host(), name="follow the host's addresses and routes")
             tasks.create_task(self._table_loop.run(), name="follow the host's packet filter")
+            if self._check is not None:
+                tasks.create_task(self._conntrack.run(), name="correct conntrack entries")
             if self._health is not None:
                 tasks.create_task(self._health.run(), name="answer load balancers")
 
@@ -226,7 +235,7 @@ class HostServices:
         try:
             added = await self._table.apply(elements)
             if any(added[set_name(kind, each)] for kind in ("nodeport", "nodeaddress") for each in families):
-                self._on_node_ports()
+                self._conntrack.request()
         except (NftError, OSError) as error:
             self._complete = False
             problems.append(f"The host does not send packets for Services into the bridge: {error}.")

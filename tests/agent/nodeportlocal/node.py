@@ -19,6 +19,7 @@ from typing import Any
 import yaml
 
 from agent import config
+from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.nodes.controller import NodeController
 from agent.core.services.watches import ServiceWatches
 from agent.features.nodeportlocal.annotation import KEY
@@ -64,12 +65,14 @@ class World:
             supervisor.start("nodes", Reflector(kube, NODES.path(), nodes).run)
             settings = config.load(str(file))
             parts: Any = SimpleNamespace(settings=settings, kube=kube, nodes=nodes, host=netlink)
+            parts.conntrack = ConntrackReconciler()
             parts.services = ServiceWatches(kube, all_endpoints=False)
             parts.services.start(supervisor)
             parts.local_pods = SharedWatch(kube, PODS.path(), "spec.nodeName=n1")
             supervisor.start("local-pods", parts.local_pods.run)
             if NodePortLocal.is_enabled(settings):
                 NodePortLocal(parts).start(supervisor)
+                supervisor.start("conntrack", parts.conntrack.run)
             else:
                 supervisor.start("no-node-port-local", lambda: NodePortLocal.clean_up_disabled(parts))
             try:
