@@ -7,6 +7,8 @@ import socket
 from contextlib import suppress
 from ipaddress import ip_address
 
+import pytest
+
 from apis.labels import ZONE_LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from lab import pods
@@ -210,7 +212,12 @@ def assert_open_connections_lose_a_wrong_address(egress):
     with inside(egress.pods[0].netns):
         families = (socket.AF_INET6 if ":" in server else socket.AF_INET for server in egress.servers)
         sockets = [egress.enter_context(socket.socket(family, UDP)) for family in families]
-    bystanders = [egress.connect_from(egress.pods[0], OUTSIDE[4], TCP, fresh_port())]
+    key = f"default/{egress.name}-unselected"
+    egress.apply([pods.pod(key, node="node-1")])
+    (unselected,) = egress.call(lambda client: egress.lab.wait_pods_ready(client, [key], TIMEOUT))
+    (idle, _), bystander = (
+        egress.connect_from(pod, OUTSIDE[4], TCP, fresh_port()) for pod in (egress.pods[0], unselected)
+    )
 
     def seen():
         return list(map(ask, sockets, egress.servers))
@@ -218,13 +225,12 @@ def assert_open_connections_lose_a_wrong_address(egress):
     assert seen()[0] == "172.31.0.1"
     egress.add(egress.name, **egress.lists("a"), strictEnforcement=True)
     wait_until(seen, equals=egress.ips["a"], timeout=TIMEOUT)
+    with pytest.raises(ConnectionResetError):
+        idle.recv(1)
     egress.patch(egress.name, **egress.lists("b"))
     wait_until(seen, equals=egress.ips["b"], timeout=TIMEOUT)
 
-    # A connection that sent nothing meanwhile still has its NAT entry.
-    egress.patch(egress.name, appliedTo={"podSelector": None})
-    wait_until(lambda: sources(egress.pods[0], [OUTSIDE[4]]), equals={"172.31.0.1"}, timeout=TIMEOUT)
-    exchange(map(reversed, bystanders))
+    exchange([bystander[::-1]])  # the server sends first, which needs the NAT entry
 
 
 def assert_pods_return_to_the_older_egress(egress):
