@@ -188,6 +188,7 @@ def _conntrack(switch: Switch, interfaces: InterfaceStore) -> ConntrackReconcile
     table = UserspaceTableWithSCTP(programmer) if programmer.node.userspace_datapath else None
     resets = Resets(programmer, switch.packet_ins, interfaces)
     reconciler = ConntrackReconciler(table, resets, programmer.wait_enforced)
+    reconciler.starting = True
     switch.when_back("the conntrack scan", reconciler.on_ovs_restart)
     return reconciler
 

@@ -105,6 +105,7 @@ class ConntrackReconciler:
         self._waker = waker
         self._wait_enforced = wait_enforced
         self._synced = False
+        self.starting = False  # set while OVS may have flows of a previous agent that no check knows
         self._ended_at: dict[Key, float] = {}  # TCP connections that are being reset
         self._requests: list[_Request] = []
         self._one_request = asyncio.Lock()
@@ -131,7 +132,7 @@ class ConntrackReconciler:
 
     def note_synced(self) -> None:
         """Record that all checks know their state, and that the previous agent's flows are gone."""
-        self._synced = True
+        self._synced, self.starting = True, False
         self.request()
 
     def expect_outdated(self, expected: bool) -> None:
@@ -162,12 +163,14 @@ class ConntrackReconciler:
     async def scan(self) -> None:
         """Apply all checks to all entries. Raises OSError and ProgrammerError."""
         self.begun = number = self.begun + 1
+        starting = self.starting
         await self._wait_enforced()
         began = time.monotonic()
         if self._synced or self._judges():
             await self._scan(self._judges, release=self._synced)
         self._loop.cooldown = min(max(PAUSE_FACTOR * (time.monotonic() - began), MIN_PAUSE), MAX_PAUSE)
-        self.finished = number
+        if not starting:  # otherwise a check may have left its pending changes for later
+            self.finished = number
 
     async def _reconcile(self) -> float | None:
         now, self._loop.cooldown = loop_time(), MIN_PAUSE

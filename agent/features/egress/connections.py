@@ -32,7 +32,7 @@ class EgressConnections:
         self._host_ips: set[bytes] = set()
         self._applied: object = None
         self._ips: set[bytes] = set()
-        self._request = reconciler.request
+        self._reconciler = reconciler
         # A deleted Egress leaves no trace, and an address of the host may also be used for masquerading.
         self._changed = Pending[bytes](reconciler)
         reconciler.checks.append(self)
@@ -46,9 +46,11 @@ class EgressConnections:
             self._applied = applied
             self._changed.add(before | self._ips)
             if usage.decision.pods:
-                self._request()
+                self._reconciler.request()
 
     def judge(self) -> Judge | None:
+        if self._reconciler.starting:  # the Pods of Egresses may be unknown, and still have their flows
+            return None
         usages, changed = list(self._usages()), self._changed.current()
         if not (self._ips or changed or usages[0].decision.pods):
             return None

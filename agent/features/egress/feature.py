@@ -60,6 +60,7 @@ class Egress(Feature, EgressProvider):
         host.on_change(lambda: agent.local_addresses.set_announced(host.announced))
         concern = HostSubscription(routing_tables=(*TABLES, replies.ROUTING_TABLE))
         datapath, handover = None, None
+        self._source_nat: SourceNAT | None = None
         if node.egress:
             from agent.features.egress.handover.coordinator import Coordinator
 
@@ -75,7 +76,7 @@ class Egress(Feature, EgressProvider):
                 copies,
                 self._may_be_advertised,
             )
-            datapath = _datapath(agent, host, concern, handover, self._is_host_ip)
+            datapath, self._source_nat = _datapath(agent, host, concern, handover, self._is_host_ip)
         self.ips = ExternalIPs(
             settings,
             agent.kube,
@@ -120,6 +121,9 @@ class Egress(Feature, EgressProvider):
     async def after_prune(self) -> None:
         if self.ips.egress is None:  # and no flow marks packets any more
             self.agent.supervisor.start("no-egress", self._clean_up)
+        elif self._source_nat is not None and not self._source_nat.trusts_marks:
+            self._source_nat.trusts_marks = True
+            self.ips.egress.resync_host()
 
     async def _clean_up(self) -> None:
         agent, nothing = self.agent, Usage(self.agent.node.name)
@@ -140,7 +144,7 @@ def _datapath(
     concern: HostSubscription,
     handover: Handover,
     is_host_ip: Callable[[IPAddress], bool],
-) -> Datapath:
+) -> tuple[Datapath, SourceNAT]:
     """Build the Egress datapath components, and subscribe ``concern`` to changes of their host state."""
     settings, node, netlink, ends = agent.settings, agent.node, agent.host, agent.underlay
     value, programmer = settings.config, agent.switch.programmer
@@ -150,13 +154,16 @@ def _datapath(
     random = value.egress.snat_fully_random_ports
     random = value.snat_fully_random_ports if random is None else random
     source_nat = SourceNAT(node, crossing, netlink, fully_random=random, conntrack=agent.conntrack)
+    source_nat.trusts_marks = not agent.first_start
     source_nat.again = concern.notify
     source_nat.has_imported = lambda ip: handover.has_imported(ip) or is_host_ip(ip)
     source_nat.guard_chains = handover.guard_chains
     concern.tables = (source_nat.table, crossing.table)
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
     carry = _carry(agent, flows)
-    return Datapath(host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack)
+    return Datapath(
+        host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack
+    ), source_nat
 
 
 def _carry(agent: Agent, flows: EgressFlows) -> Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None:

@@ -55,6 +55,8 @@ class SourceNAT:
         self._unforgotten: frozenset[IPAddress] = frozenset()  # IPs that still need a conntrack flush
         self._pauses = iter(PAUSES)
         self.rebinding = self._conntrack.outdated_loop
+        self.trusts_marks = True
+        """False while flows of upstream's agent may set marks that stand for other Egress IPs."""
         self.again: Callable[[float], None] = lambda pause: None
         """A callback that schedules another ``apply`` after the given number of seconds."""
         self.has_imported: Callable[[IPAddress], bool] = lambda ip: False
@@ -89,7 +91,7 @@ class SourceNAT:
         self._unforgotten = frozenset()
 
     def _outdated_matches(self, ips: Collection[tuple[LocalIP, str]]) -> Iterator[str]:
-        for local, family in ips:
+        for local, family in ips if self.trusts_marks else ():
             protocols = "" if local.rebind else " meta l4proto != { tcp, sctp }"
             yield f"{self._crossing.nft_match(local.mark)}{protocols} ct reply {family} daddr != {local.ip}"
             if len(ips) > 1 and local.ip not in self._node.transport_ips:  # which masquerading uses too
