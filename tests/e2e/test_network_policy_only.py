@@ -371,8 +371,10 @@ async def test_pods_that_started_before_the_agent_are_attached_or_reported(arena
     done = await asyncio.to_thread(status)
     assert (done.returncode, odd.key in done.stdout) == (1, True)
     kube = Kube(Session(current(), str(lab.kubeconfig)))
-    report = await asyncio.to_thread(reporting.collect, kube, policies=False)
-    assert unprotected.is_otherwise_healthy(kube, report)
+    await eventually(  # the other agent may not have reported its new connection to the controller yet
+        lambda: unprotected.is_otherwise_healthy(kube, reporting.collect(kube, policies=False)),
+        in_thread=True,
+    )
     with pytest.raises(CommandError, match=f"Recreate {odd.key} yourself"):
         unprotected.resolve(kube, True, 1, print)
     await earlypods.delete(arena, [odd])
