@@ -116,6 +116,9 @@ async def test_a_killed_agent_costs_no_packet_and_sends_nothing(arena: Arena) ->
     before = await settled_mods(lab, node)
     for name, counted in await asyncio.to_thread(kill_agents):
         assert counted["echoed"] == counted["sent"], f"{name} lost messages: {counted}"
-    sent = [mod for mod in received_mods(lab, node)[len(before) :] if not GUESSED_RANGE.search(mod)]
+    mods = received_mods(lab, node)[len(before) :]
+    sent = [mod for mod in mods if not GUESSED_RANGE.search(mod)]
+    if sent != mods:  # after any change, the agent starts a revalidation with a deletion that matches nothing
+        sent = [mod for mod in sent if "ffffffff/0xffffffffffffffff" not in mod]
     assert not sent, "a restart with nothing changed sent to OVS:\n" + "\n".join(sent)
     await arena.operate(POLICIES[0])
