@@ -29,12 +29,13 @@ _MAX_FILE = 256 << 20  # bytes
 
 class Journal:
     """One journal file. ``subject`` names its contents in log messages. ``path`` None disables
-    persistence.
+    persistence. ``loss`` says what a restart without the file does.
     """
 
-    def __init__(self, path: Path | None, subject: str) -> None:
+    def __init__(self, path: Path | None, subject: str, loss: str = "will send all flows again") -> None:
         self._path = path
         self._subject = subject
+        self._loss = loss
         # The latest line of each live entry; compaction only has to join them.
         self._present: dict[Hashable, bytes] = {}
         self._lines = 0  # in the file
@@ -58,7 +59,9 @@ class Journal:
             return
         except OSError as error:
             self.trusted = False
-            log.warning("cannot read %s (%s): reallocating %s", self._path, error, self._subject)
+            log.warning(
+                "cannot read %s (%s): starting without the saved %s", self._path, error, self._subject
+            )
             return
         lines = data.split(b"\n")
         unread = 1 if lines.pop() else 0  # a truncated last line
@@ -138,11 +141,11 @@ class Journal:
         with contextlib.suppress(OSError):
             self._path.unlink(missing_ok=True)
         log.error(
-            "%s cannot be written to %s (%s): keeping them in memory; a restart meanwhile will send all "
-            "flows again",
+            "%s cannot be written to %s (%s): keeping them in memory; a restart meanwhile %s",
             self._subject,
             self._path,
             error,
+            self._loss,
         )
 
     def _write_again(self) -> None:

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Collection, Iterable
+from pathlib import Path
 from typing import NamedTuple
 
 from agent.core.conntrack.entries import BRIDGE_ZONES, HOST_ZONE, Correction, Entry, Judge
 from agent.core.conntrack.reconciler import ConntrackReconciler, Pending
 from agent.core.services.slices import Slice, SliceEndpoint, endpoints_of
 from agent.datapath.pipeline import registers as r
+from agent.features.proxy.failed_endpoints import FailedEndpoints
 from agent.features.proxy.load_balancer_flows import PROTOCOLS
 from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
 from agent.net.model import IPAddress, ServiceName
@@ -39,6 +41,7 @@ class ServiceConnections:
 
     ``slices`` returns the EndpointSlices of a Service, and ``node_addresses`` the IPs at which this Node
     serves NodePorts. Without ``of_ended_services``, the UDP entries of a deleted frontend stay.
+    ``journal`` is the file of ``FailedEndpoints``.
     """
 
     def __init__(
@@ -49,6 +52,7 @@ class ServiceConnections:
         gateway_ips: Iterable[IPAddress] = (),
         *,
         of_ended_services: bool = True,
+        journal: Path | None = None,
     ) -> None:
         self._request = reconciler.request
         self._slices = slices
@@ -59,7 +63,7 @@ class ServiceConnections:
         self._known = False  # until the first ``apply``, every entry would look invalid
         self._ports: dict[PortKey, list[BalancedPort]] = {}  # each version that OVS may have
         self._listeners: dict[Address, list[_Listener]] = {}
-        self._failed = Pending[tuple[str, bytes]](reconciler)  # endpoints that left a Service while down
+        self.failed = FailedEndpoints(reconciler, journal)
         self._outdated = Pending[Tuple](reconciler)
         reconciler.checks.append(self)
 
@@ -90,13 +94,9 @@ class ServiceConnections:
 
     def note_slice(self, _: str, before: Slice | None, now: Slice | None) -> None:
         """Follow the endpoints that are not ready, which ``apply`` does not see."""
-        if before is None or not (unready := {each for each in before.endpoints if not each.ready}):
-            return
-        remaining = now.endpoints if now is not None else ()
-        if changed := unready.difference(remaining):
-            listed = {each.ip for each in remaining}
-            failed = (each for each in changed if not each.serving and each.ip not in listed)
-            self._failed.add((before.service, each.ip.packed) for each in failed)
+        self.failed.note_slice(before, now)
+        unready = {each for each in before.endpoints if not each.ready} if before is not None else set()
+        if unready and unready.difference(now.endpoints if now is not None else ()):
             self._request()
 
     def service_of(self, entry: Entry) -> tuple[ServiceName | None, bool]:
@@ -128,7 +128,7 @@ class ServiceConnections:
         if not self._known:
             return None
         at_node = _VIRTUAL.union(ip.packed for ip in self._node_addresses())
-        failed = self._failed.current()
+        failed = self.failed.removed()
         outdated = set(self._outdated.current())
         failed_ips = {ip for _, ip in failed}
         listed = functools.cache(self._listed)

@@ -10,6 +10,7 @@ from agent.core.conntrack.entries import Entry
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import ServiceProxy
+from agent.features.proxy import failed_endpoints
 from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.controller import ProxyController
 from agent.features.proxy.health import HealthServers
@@ -56,6 +57,7 @@ class AntreaProxy(Feature, ServiceProxy):
             lambda: host.redirected if host is not None else (),
             node.gateway_ips,
             of_ended_services=agent.settings.gates.enabled("CleanupStaleUDPSvcConntrack"),
+            journal=agent.settings.run_dir / failed_endpoints.FILE,
         )
         watches.endpoints.on_object(self._connections.note_slice)
         self.host_tables = (HOST_TABLE,) if options.proxy_all else ()
@@ -73,6 +75,7 @@ class AntreaProxy(Feature, ServiceProxy):
         self.metric_collectors = [ProxyCollector(self._controller.ports, watches, options.versions)]
 
     def start(self, supervisor: Supervisor) -> None:
+        supervisor.on_close("failed-endpoints", self._connections.failed.close)
         supervisor.start("proxy", self._controller.run)
         if self._host is not None:
             supervisor.start("proxy-host", self._host.run)

@@ -1,5 +1,6 @@
 """Which conntrack entries agree with the Services. tests/e2e/test_open_connections.py uses real packets."""
 
+from contextlib import asynccontextmanager
 from ipaddress import ip_address
 
 import pytest
@@ -160,6 +161,32 @@ def test_tcp_ends_only_when_its_endpoint_is_removed_while_it_does_not_serve(cond
     assert proxy.verdict(connection) is expected
     proxy.list(ready=True)  # it has only moved between slices
     assert proxy.verdict(connection) is None
+
+
+@pytest.mark.parametrize(("recovered", "expected"), [(False, END), (True, None)])
+@pytest.mark.parametrize("damage", [b"", b"\xff\x00 half a line"])
+async def test_failed_endpoint_is_remembered_across_restarts(tmp_path, recovered, expected, damage):
+    journal, connection = tmp_path / "failed-endpoints", to(CLUSTER_IP, 1, **OPEN)
+
+    @asynccontextmanager
+    async def running():
+        proxy = Proxy(journal=journal).commit(port(2, protocol="TCP"))
+        yield proxy
+        await proxy.check.failed.close()
+
+    async with running() as proxy:
+        proxy.list(ready=False, serving=False)
+        if recovered:
+            proxy.list(ready=True)
+    journal.write_bytes(journal.read_bytes() + damage)
+    async with running() as proxy:
+        assert proxy.verdict(connection) is expected
+    async with running() as proxy:
+        assert proxy.verdict(connection) is expected
+        proxy.finished = proxy.begun = 1
+        assert proxy.verdict(connection) is None
+    async with running() as proxy:
+        assert proxy.verdict(connection) is None
 
 
 @pytest.mark.parametrize(("fields", "correction"), [({}, DELETE), (OPEN, END)])
