@@ -204,6 +204,10 @@ class ExternalIPs:
         """Wait until all Egress flows have been declared."""
         if (controller := self.egress or self._drops) is not None:
             await controller.synced.wait()
+        if self.egress is not None:  # its first pass may have preceded the EgressGroups
+            passed = asyncio.Event()
+            self.egress.after_next_pass(passed.set)
+            await passed.wait()
 
     def start(self, supervisor: Supervisor) -> None:
         """Start the tasks once OVS is connected. At shutdown, gossip runs until ``_leave`` has finished."""
