@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("open-connections"), pyte
 
 END = {"policy.antrea.io/open-connections": "end"}
 NODE_1 = ("172.31.0.1", "fd00:31::1")
+NODE_2 = ("172.31.0.2", "fd00:31::2")
 SERVERS = (OUTSIDE[4], OUTSIDE[6])
 PORTS = (("TCP", 80), ("UDP", 80))
 SERVICES = "/api/v1/namespaces/default/services"
@@ -268,7 +269,8 @@ def test_unanswered_tcp_attempt_reaches_the_endpoint_that_replaces_a_dead_one(cl
         assert sock.recv(100).decode().strip() == alive.key
 
 
-def test_connections_continue_to_a_terminating_endpoint_and_end_after_it_has_failed(cluster):
+@pytest.mark.parametrize("agent", ["running", "stopped"])
+def test_connections_continue_to_a_terminating_endpoint_and_end_after_it_has_failed(cluster, agent):
     client, old, new = cluster.add_pods(client="node-1", old="node-2", new="node-2")
     port = fresh_port()
     ips = cluster.service("rolling", port)["clusterIPs"]
@@ -284,7 +286,8 @@ def test_connections_continue_to_a_terminating_endpoint_and_end_after_it_has_fai
     streams = [pair for pair in pairs if pair[0].type == TCP]
     exchange(streams)
 
-    cluster.endpoints("rolling", port, (new, {"ready": True}))
+    with cluster.without_agent("node-1") if agent == "stopped" else nullcontext():
+        cluster.endpoints("rolling", port, (new, {"ready": True}))
     for sock, _ in streams:
         assert_reset(sock)
 
@@ -332,26 +335,32 @@ def test_open_flows_follow_the_egress_that_applies(cluster):
 
     kept, taken_over = ([cluster.open(pod, "outside", ip, TCP) for ip in SERVERS] for pod in (near, far))
     kept += [cluster.open(far, near, ip, TCP) for ip in near.ips]
-    for name, ips in addresses.items():
-        for pod in (near, far):
+
+    def select(name):
+        """Select both Pods, and return new connections of theirs."""
+        for pod, own in ((near, NODE_1), (far, NODE_2)):
             cluster.label(pod, egress=name)
-            wait_until_seen_as(pod.node, ips)
-    for sock, _ in taken_over:
-        assert_reset(sock)
-    exchange(kept)
+            wait_until_seen_as(pod.node, addresses.get(name, own))
+        return [cluster.open(pod, "outside", ip, TCP) for pod in (near, far) for ip in SERVERS]
 
-    streams = [cluster.open(near, "outside", ip, TCP) for ip in SERVERS]
-    cluster.label(near, egress=None)
-    wait_until_seen_as("node-1", NODE_1)
-    for sock, _ in streams:
-        assert_reset(sock)
+    first = select("a")
+    assert_ended(taken_over)
+    second = select("b")
+    assert_ended(first)
+    with cluster.without_agent("node-2"):
+        pass
+    wait_for_scan(cluster, far, near)
+    exchange(kept + second)
 
-    cluster.label(near, egress="a")
-    wait_until_seen_as("node-1", addresses["a"])
-    with cluster.without_agent("node-1"):
+    select(None)
+    assert_ended(second)
+
+    last = select("a")
+    with cluster.without_agent("node-1"), cluster.without_agent("node-2"):
         for name in ("a4", "a6"):
             cluster.call(lambda api, name=name: api.delete(EGRESSES.path(name)))
     wait_until_seen_as("node-1", NODE_1)
+    assert_ended(last)
 
 
 def test_peers_of_a_deleted_pod_are_reset_and_its_successor_inherits_nothing(cluster):

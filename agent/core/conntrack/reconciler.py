@@ -104,7 +104,7 @@ class ConntrackReconciler:
         self._tables: list[Table] = [self.kernel, bridge] if bridge else [self.kernel]
         self._waker = waker
         self._wait_enforced = wait_enforced
-        self._synced = False
+        self.synced = False  # set when all checks know their state
         self.starting = False  # set while OVS may have flows of a previous agent that no check knows
         self._ended_at: dict[Key, float] = {}  # TCP connections that are being reset
         self._requests: list[_Request] = []
@@ -132,7 +132,7 @@ class ConntrackReconciler:
 
     def note_synced(self) -> None:
         """Record that all checks know their state, and that the previous agent's flows are gone."""
-        self._synced, self.starting = True, False
+        self.synced, self.starting = True, False
         self.request()
 
     def expect_outdated(self, expected: bool) -> None:
@@ -166,8 +166,8 @@ class ConntrackReconciler:
         starting = self.starting
         await self._wait_enforced()
         began = time.monotonic()
-        if self._synced or self._judges():
-            await self._scan(self._judges, release=self._synced)
+        if self.synced or self._judges():
+            await self._scan(self._judges, release=self.synced)
         self._loop.cooldown = min(max(PAUSE_FACTOR * (time.monotonic() - began), MIN_PAUSE), MAX_PAUSE)
         if not starting:  # otherwise a check may have left its pending changes for later
             self.finished = number

@@ -158,6 +158,8 @@ ASLEEP_MARK, TURN_MARK = Bits(f.CT_MARK, 23, 23), Bits(f.CT_MARK, 24, 31)
 
 INGRESS_LABEL = Bits(f.CT_LABEL, 0, 31)
 EGRESS_LABEL = Bits(f.CT_LABEL, 32, 63)
+# A connection that leaves with an Egress IP passes no ingress rule. It has the IP's tunnel key there instead.
+EGRESS_IP_LABEL, HAS_EGRESS_IP_LABEL = Bits(f.CT_LABEL, 0, 23), Bits(f.CT_LABEL, 31, 31)
 # On the userspace datapath (see service_nat and fragments): SERVICE_STATE and SERVICE_GROUP.
 STATE_LABEL, GROUP_LABEL = Bits(f.CT_LABEL, 64, 95), Bits(f.CT_LABEL, 96, 127)
 ENDPOINT_PORT_LABEL = Bits(

@@ -1,8 +1,10 @@
-"""Define which of the host's conntrack entries agree with the Egresses (see agent/core/conntrack/README.md).
+"""Define which conntrack entries agree with the Egresses (see agent/core/conntrack/README.md).
 
 This check finds the connections that have an Egress IP and should not, and the TCP connections that an Egress
 takes over. Rules in ``snat`` find the other ones that need a local Egress IP. The entries of an IP that has
 only moved to another Node stay, for the handover.
+
+If the Egress IP is remote, only the bridge has an entry. Its label identifies the IP (see ``mark_flows``).
 """
 
 from __future__ import annotations
@@ -10,9 +12,11 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from agent.core.conntrack.entries import HOST_ZONE, Correction, Entry, Judge
+from agent.core.conntrack.entries import BRIDGE_ZONES, HOST_ZONE, Correction, Entry, Judge
 from agent.core.conntrack.reconciler import ConntrackReconciler, Pending
 from agent.core.interfaces import InterfaceStore
+from agent.datapath.pipeline import registers as r
+from agent.features.egress.mark_flows import tunnel_key
 from agent.features.egress.usage import Usage
 from agent.net.model import IPAddress
 from agent.net.packet import address
@@ -45,14 +49,13 @@ class EgressConnections:
         if self._applied != (applied := (usage.decision.pods, usage.decision.ips, usage.excepted)):
             self._applied = applied
             self._changed.add(before | self._ips)
-            if usage.decision.pods:
-                self._reconciler.request()
+            self._reconciler.request()
 
     def judge(self) -> Judge | None:
         if self._reconciler.starting:  # the Pods of Egresses may be unknown, and still have their flows
             return None
         usages, changed = list(self._usages()), self._changed.current()
-        if not (self._ips or changed or usages[0].decision.pods):
+        if self._applied is None:
             return None
         existing = {ip.packed for usage in usages for each in usage.egresses.values() if (ip := each.ip)}
         pods = {ip.packed: pod.key for pod in self._interfaces for ip in pod.ips}
@@ -65,7 +68,19 @@ class EgressConnections:
             ip = address(destination)[0]
             return [usage.addresses((pods[source], ip.version), ip) for usage in usages]
 
+        @functools.cache
+        def keys(source: bytes, destination: bytes) -> set[int]:
+            return {tunnel_key(address(ip)[0]) for ips in expected(source, destination) for ip in ips}
+
+        def judge_label(entry: Entry) -> Correction | None:
+            if not (entry.source in pods and entry.label(r.HAS_EGRESS_IP_LABEL) and entry.is_open_tcp):
+                return None
+            is_valid = entry.label(r.EGRESS_IP_LABEL) in keys(entry.source, entry.responder)
+            return None if is_valid else Correction.END
+
         def judge(entry: Entry) -> Correction | None:
+            if entry.zone in BRIDGE_ZONES:
+                return judge_label(entry) if self._reconciler.synced else None
             used = entry.reply_to
             if entry.zone != HOST_ZONE or entry.responder != entry.destination or used == entry.source:
                 return None

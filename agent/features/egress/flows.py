@@ -69,6 +69,10 @@ class EgressFlows:
             wanted[f"{STATIC}/keys"] = [
                 flow for one in self._distinct(ips) for flow in self._flows.keyed(one)
             ]
+        remote = remote_ips(pods)
+        for ip in remote:
+            if (end := self.ends.get(ip)) or not self._keyed:  # with IPsec, only the key identifies the IP
+                wanted[f"{STATIC}/remote/{ip}"] = list(self._flows.remote(ip, end))
         routes, choices = defaultdict(list), {}
         for route in pods:
             owner = f"{STATIC}/pod/{route.pod.name}/{route.version}"
@@ -97,7 +101,7 @@ class EgressFlows:
         for local in limited:
             self._programmer.want_meter(f"{STATIC}/ip/{local.ip}", limit(local))
         self._limited = {local.mark for local in limited}
-        self._tunnelled(remote_ips(pods))
+        self._tunnelled(remote)
 
     def _distinct(self, ips: Collection[LocalIP]) -> list[LocalIP]:
         """Return the IPs whose tunnel key is unique. A collision could give a Pod the wrong Egress IP."""

@@ -154,19 +154,31 @@ class EgressMarkFlows:
                 yield use(preferred[index], NORMAL + 3, m.tp_src(protocol, port, mask, version))
         yield use(preferred[0], NORMAL + 2)
 
+    def remote(self, ip: IPAddress, end: IPAddress | None) -> Iterator[Flow]:
+        """Yield the flow that records a remote Egress IP in new connections. The host never sees them."""
+        if ip.version in self._families:
+            tunnel = m.exact(f.TUN_ID, tunnel_key(ip)) if end else m.exact(_tunnel_field(ip), int(ip))
+            new = m.ct_state("+new+trk"), r.SNAT_MARK.match(0), r.EGRESS_STEP.match(0)
+            yield self._commit(ip, b"", *new, r.REMOTE_EGRESS.match(1), tunnel)
+
     def _remember(self, choice: Choice) -> Flow:
-        """Return the flow that stores the choice in the connection.
+        """Return the flow that stores the choice in the connection."""
+        return self._commit(
+            choice.ip, r.EGRESS_NUMBER_MARK.load(choice.number), m.ct_state("-rel+trk"),
+            r.EGRESS_STEP.match(r.TO_REMEMBER), r.EGRESS_NUMBER.match(choice.number),
+        )  # fmt: skip
+
+    def _commit(self, ip: IPAddress, marks: bytes, *match: bytes) -> Flow:
+        """Return a flow that commits a connection with its Egress IP in the label.
 
         It replaces the usual commit, because the userspace datapath has no recirculation to spare.
         """
-        marks = r.CONN_SOURCE.load(r.FROM_POD) + r.EGRESS_NUMBER_MARK.load(choice.number)
+        marks = r.CONN_SOURCE.load(r.FROM_POD) + marks
         if self._node.flow_export:
             marks += r.ALLOWED_MARK.load(1)
-        return self._build.flow(
-            t.CONNTRACK_COMMIT, NORMAL + 2, m.ip(choice.ip.version), m.ct_state("-rel+trk"),
-            r.EGRESS_STEP.match(r.TO_REMEMBER), r.EGRESS_NUMBER.match(choice.number),
-            do=(self._build.commit(choice.ip.version, t.OUTPUT, marks),),
-        )  # fmt: skip
+        label = r.HAS_EGRESS_IP_LABEL.load(1) + r.EGRESS_IP_LABEL.load(tunnel_key(ip))
+        commit = self._build.commit(ip.version, t.OUTPUT, marks + label)
+        return self._build.flow(t.CONNTRACK_COMMIT, NORMAL + 2, m.ip(ip.version), *match, do=(commit,))
 
     def _tunneled(
         self, ip: IPAddress, end: IPAddress | None, *match: bytes, priority: int, do: tuple[bytes, ...] = ()
