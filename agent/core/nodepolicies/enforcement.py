@@ -70,6 +70,7 @@ class NodePolicies:
         self._removed: dict[str, PolicyRule] = {}  # deleted, but still enforced
         self._retaining = False  # whether rules stay because the Node object is missing
         self.node_is_missing: Callable[[], Awaitable[bool]] | None = None
+        self.on_enforced: Callable[[Sequence[PolicyRule]], None] = lambda _: None  # after each write
         self._changed = enabled  # since the last attempt to write the table
         self._table = Table(TABLE)
         self._loop = ReconcileLoop("node-policies", self._repair, backoff=Backoff(1, RESYNC), resync=RESYNC)
@@ -213,6 +214,7 @@ class NodePolicies:
             rules += await self._retained_rules()
             if rules or not self._retaining:  # otherwise the previous agent's table stays
                 await self._replace(await asyncio.to_thread(ruleset, rules, self._exceptions))
+                self.on_enforced(rules)
         except (NftError, OSError, RuntimeError, TimeoutError) as error:  # ``run`` tries again
             reason = f"The nftables table {TABLE} cannot be set: {error}."
             if reason != self._failure:

@@ -36,6 +36,8 @@ _ODD = re.compile(r"[^A-Za-z0-9 .,_:/-]")
 
 NEIGHBORS = "nd-router-solicit, nd-router-advert, nd-neighbor-solicit, nd-neighbor-advert"
 ESTABLISHED_REPLIES = "ct state established ct direction reply"
+# The socket priority of the probes in ``idle``. It needs a capability, and unlike a mark it selects no route.
+PROBE_PRIORITY = 0x0E61_0001
 
 _CHAINS = {
     Direction.INGRESS: ("ingress", "input", "iifname", "saddr"),
@@ -54,6 +56,7 @@ _END = (
     "    drop",
     "  }",
 )
+_PROBES = f"meta priority {PROBE_PRIORITY >> 16:x}:{PROBE_PRIORITY & 0xFFFF:x} tcp flags & syn == syn"
 _OPEN_VERDICTS = {**_VERDICTS, Action.DROP: "jump open-end"}
 _OPPOSITE = {Direction.INGRESS: Direction.EGRESS, Direction.EGRESS: Direction.INGRESS}
 # The types of the requests that conntrack tracks, with those of their replies.
@@ -120,7 +123,7 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
     bypass all rules.
     """
     exceptions = tuple(exceptions)
-    ordered = sorted(rules, key=lambda rule: (rule.precedence, rule.id))
+    ordered = in_order(rules)
     lines: list[str] = []
     sets: dict[str, Set[str]] = {}
     counters: list[PolicyRule] = []
@@ -154,6 +157,11 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
     if any(_VERDICTS[Action.REJECT] in line for line in lines):
         lines = [*_REFUSE, *lines]
     return Ruleset("".join(f"{line}\n" for line in lines), sets, tuple(counters))
+
+
+def in_order(rules: Iterable[PolicyRule]) -> list[PolicyRule]:
+    """Return the rules in the order of their evaluation."""
+    return sorted(rules, key=lambda rule: (rule.precedence, rule.id))
 
 
 def for_replies(match: str) -> str:
@@ -207,6 +215,7 @@ def _open_connection_chains(
         core = [
             f'{device} "lo" accept',
             "ct status expected accept",  # it began as related traffic
+            *([f"{_PROBES} accept"] if direction is Direction.EGRESS else []),
             f"{ESTABLISHED_REPLIES} {replies}",
             *(f"{exception} accept" for exception in exceptions),
         ]

@@ -9,6 +9,8 @@ from agent.core.conntrack.policies import DeniedConnections
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.nodepolicies.departure import Departure
+from agent.core.nodepolicies.exceptions import exempt_ports
+from agent.core.nodepolicies.idle import IdleConnections
 from agent.core.nodepolicies.registration import Registration
 from agent.core.packets import resolver
 from agent.core.packets.handling import PacketHandling, audit_file
@@ -69,6 +71,9 @@ class NetworkPolicies(Feature):
             meters.general_meters,
         )
         self._end_denied_connections()
+        exempt = exempt_ports(config, agent.node.traffic_mode, agent.node.egress)
+        self._idle = IdleConnections(agent.host, exempt["tcp"])
+        agent.rules.on_enforced = self._idle.note_enforced
         self.metric_collectors = [
             AgentCollector(agent.interfaces, agent.policies, agent.switch.programmer, self._packets)
         ]
@@ -137,6 +142,7 @@ class NetworkPolicies(Feature):
         if not self._declared:
             self.agent.rules.keep_table_until(supervisor, self.wait_synced)
         self.agent.rules.start(supervisor, self.agent.host, self._policies.reconsider)
+        supervisor.start("idle-node-connections", self._idle.loop.run)
         settings, saved = self.agent.settings, self.agent.rules.saved
         if (
             saved

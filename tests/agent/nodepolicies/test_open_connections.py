@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import select
 import socket
 import struct
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 
 import pytest
 import pytest_asyncio
 
+from agent.core.nodepolicies import idle
+from agent.host.netlink import Netlink
 from agent.net.model import Action, ServicePort
 from tests.agent.nodepolicies.test_packets import ADDRESSES, ANY, IN, OUT, TUNNEL, enforce
 from tests.agent.nodepolicies.test_packets import hosts as hosts
 from tests.agent.nodepolicies.test_packets import policies as policies
 from tests.agent.nodepolicies.test_ruleset import of_node
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -220,3 +224,123 @@ async def test_the_replies_to_a_denied_icmp_request_stop_too(connections, polici
         await enforce(policies, ending(OUT, ServicePort("ICMP", icmp_type=denied)))
         send(other, "node", reply)
         assert replies() == expected
+
+
+@asynccontextmanager
+async def waking(policies, exempt=()):
+    netlink = Netlink()
+    connections = idle.IdleConnections(netlink, exempt)
+    policies.on_enforced = connections.note_enforced
+    task = asyncio.create_task(connections.loop.run())
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+        netlink.close()
+
+
+async def assert_reset(*ends):
+    """Assert that the sockets get a reset without sending."""
+    for end in ends:
+        await eventually(lambda end=end: select.select([end], [], [], 0)[0], timeout=TIMEOUT)
+        with pytest.raises(ConnectionResetError):
+            end.recv(1)
+
+
+def open_idle(connections, *arguments, **more):
+    """Open a TCP connection that has no delayed acknowledgement left to send."""
+    pair = connections.open(*arguments, **more)
+    for end in pair:
+        end.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+    return pair
+
+
+@both_directions
+async def test_idle_ends_get_a_reset_when_their_peer_joins_the_rule(connections, policies, direction):
+    denied, allowed = (open_idle(connections, direction, TCP, PORT + number) for number in range(2))
+    other_direction = open_idle(connections, OUT if direction is IN else IN, TCP)
+    allow = of_node("allow", direction, ANY, 1, services=(ServicePort("TCP", PORT + 1),))
+    async with waking(policies):
+        await enforce(policies, allow, ending(direction, peers=["192.0.2.9", "2001:db8::9"]))
+        await enforce(policies, ending(direction, peers=ADDRESSES["other"]))
+        await assert_reset(*denied)
+    assert_open(allowed, other_direction)
+
+
+@both_directions
+async def test_an_idle_client_gets_a_reset_after_its_server(connections, policies, direction):
+    client, server = open_idle(connections, direction, TCP)
+    await enforce(policies, ending(direction))
+    connections.assert_stopped(server, client)
+    async with waking(policies):
+        await enforce(policies, ending(direction))
+        await assert_reset(client)
+
+
+@both_directions
+async def test_the_idle_ends_of_a_translated_connection_get_a_reset(connections, policies, direction):
+    node, hook = connections.hosts["node"].namespace, "prerouting" if direction is IN else "output"
+    chains = (
+        f"chain destination {{ type nat hook {hook} priority -100; tcp dport 7100 dnat to :{PORT}; }}; "
+        "chain source { type nat hook postrouting priority 100; meta l4proto tcp masquerade to :900; };"
+    )
+    node.run("nft", f"table inet nat {{ {chains} }}")
+    try:
+        pair = open_idle(connections, direction, TCP, dialed=7100)
+        async with waking(policies):
+            await enforce(policies, ending(direction, ServicePort("TCP", PORT)))
+            await assert_reset(*pair)
+    finally:
+        node.run("nft", "delete table inet nat")
+
+
+@both_directions
+async def test_only_denied_connections_are_probed(connections, policies, direction, monkeypatch):
+    denied, *valid = (open_idle(connections, direction, TCP, PORT + number) for number in range(4))
+    valid.append(open_idle(connections, direction, TCP, PORT + 4, peer="node"))
+    probed, probes = set(), idle._probes
+    monkeypatch.setattr(idle, "_probes", lambda entry, way: probed.add(entry.port) or probes(entry, way))
+    async with waking(policies, exempt={PORT + 1}):
+        await enforce(
+            policies,
+            of_node("allow", direction, ANY, 1, services=(ServicePort("TCP", PORT + 2),)),
+            replace(ending(direction, place=2, name="staged"), staged=True),
+            ending(direction, ServicePort("TCP", PORT, PORT + 2), ServicePort("TCP", PORT + 4)),
+            of_node("keeps-connections", direction, ANY, 6, action=Action.DROP),
+        )
+        await assert_reset(*denied)
+    assert probed == {PORT}
+
+
+@both_directions
+async def test_a_probe_does_not_end_a_valid_connection(connections, policies, direction, monkeypatch):
+    valid, denied = (open_idle(connections, direction, TCP, PORT + number) for number in range(2))
+    monkeypatch.setattr(idle, "_denies", lambda *_: True)
+    async with waking(policies):
+        await enforce(policies, ending(direction, ServicePort("TCP", PORT + 1)))
+        await assert_reset(*denied)
+    assert_open(valid)
+
+
+@both_directions
+async def test_the_priority_of_probes_lets_no_data_pass(connections, policies, direction):
+    pairs = [connections.open(direction, TCP) for _ in range(2)]
+    await enforce(policies, ending(direction))
+    for sender, receiver in (pairs[0], pairs[1][::-1]):
+        sender.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, idle.PROBE_PRIORITY)
+        connections.assert_stopped(sender, receiver)
+
+
+async def test_a_probe_that_cannot_be_sent_is_logged(connections, policies, caplog):
+    client, _ = open_idle(connections, OUT, TCP)
+    node = connections.hosts["node"].namespace
+    chain = f"chain output {{ type filter hook output priority -10; tcp dport {PORT} tcp flags syn drop; }}"
+    node.run("nft", f"table inet firewall {{ {chain}; }}")
+    try:
+        async with waking(policies):
+            await enforce(policies, ending(OUT))
+            await assert_reset(client)
+    finally:
+        node.run("nft", "delete table inet firewall")
+    assert "may get no reset" in caplog.text
