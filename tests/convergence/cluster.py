@@ -35,6 +35,7 @@ QUIET = 3.0  # seconds without a change; longer than the agent keeps a deleted r
 HELD_CIDR = re.compile(r"table=L3Forwarding, priority=191,\w+,\w+_dst=\S+ actions=drop")
 # The host's own configuration. The agent sets an uplink up, but never down: others may depend on it by then.
 TRUNK_UP = ("ip", "link", "set", "trunk0", "up")
+BRIDGE_CONFIG = "AntreaNodeConfig/all-nodes"  # POOL_POD cannot start without its secondary bridge
 SYNCED = "All features are synced"
 
 
@@ -69,6 +70,8 @@ class Cluster:
 
         self._has_clients = False
         await self.clients.delete_learning_objects()
+        if BRIDGE_CONFIG not in self._present:
+            await self.delete(POOL_POD)
         await eventually(held_cidrs, equals=[], interval=2)
         self.lab.run_on_node(NODE, TRUNK_UP)
         changed = await self.settled(stretched(QUIET))
@@ -182,7 +185,8 @@ class Cluster:
         await self._client.request("PATCH", NODES.path(node), body=body, content_type=merge)
 
     async def _wait_for_pods(self) -> None:
-        keys = [key.replace("Pod/", "default/") for key in self._present if key.startswith("Pod/")]
+        expected = self._present.keys() - (() if BRIDGE_CONFIG in self._present else {POOL_POD})
+        keys = [key.replace("Pod/", "default/") for key in expected if key.startswith("Pod/")]
         await self.lab.wait_pods_ready(self._client, keys, stretched(60))
         if self._has_clients:
             await self.clients.create(stretched(60))
