@@ -31,6 +31,7 @@ from tests.support.patience import stretched
 from tests.support.podnet import inside
 
 GROWTH = 15.0  # MB of resident memory that the Pods after the warm-up may cost
+MORE_THREADS = 3  # that a pool may start when jobs first overlap; a leak would cost one for each Pod
 
 
 @dataclass
@@ -186,7 +187,9 @@ def test_deleted_pods_leak_no_resources(pods: Pods, lives: int, warm_up: int) ->
     before, memory = footprint(pods.node), resident(pods.node)
     for number in range(warm_up, lives):
         live(pods, number)
-    assert footprint(pods.node) == before
+    after = footprint(pods.node)
+    assert after.pop("threads") - before.pop("threads") <= MORE_THREADS
+    assert after == before
     growth = resident(pods.node) - memory
     for command, seconds in pods.seconds.items():
         cuts = statistics.quantiles(seconds[warm_up:], n=100)
