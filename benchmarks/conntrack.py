@@ -32,6 +32,8 @@ from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.connection import Connection
 from agent.datapath.pipeline import conntrack as snapshot
 from agent.datapath.pipeline import registers as r
+from agent.features.egress.connections import EgressConnections
+from agent.features.egress.usage import Usage
 from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
 from agent.net.model import Action, Direction, PodInterface, PolicyReference, PolicyRule, Precedence
@@ -101,6 +103,9 @@ async def measured(ovs: OpenVSwitch, datapath: str) -> dict[str, dict[str, Any]]
     services, denied = ServiceConnections(reconciler), DeniedConnections(reconciler, NODE, interfaces)
     for number in range(SERVICES):
         services.apply(service(number))
+    no_egress = Usage(NODE.name)
+    EgressConnections(reconciler, interfaces, lambda: [no_egress]).applied(no_egress, (), ())
+    reconciler.note_synced()
     clock, found = Clock(), {}
     clock.start(turns=False)
 
