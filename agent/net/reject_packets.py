@@ -6,11 +6,10 @@ import struct
 
 from agent.net.frame import frame
 from agent.net.packet import MalformedPacket, Packet
-from agent.net.protocols import PROTO_ICMP, PROTO_ICMPV6, PROTO_TCP
+from agent.net.protocols import PROTO_ICMP, PROTO_ICMPV6, PROTO_TCP, TCP_ACK, TCP_FIN, TCP_RST, TCP_SYN
 
 TTL = 128
 _TCP = struct.Struct("!HHIIBBHHH")
-_FIN, _SYN, _RST, _ACK = 1, 2, 4, 16
 
 # "Administratively prohibited": type and code.
 _PROHIBITED = {4: (3, 10), 6: (1, 1)}
@@ -38,11 +37,13 @@ def _reset(packet: Packet) -> bytes | None:
     if len(segment) < 20:
         raise MalformedPacket("a TCP header that is cut short")
     source, target, sequence, acknowledged, offset, flags, *_ = _TCP.unpack_from(segment)
-    if flags & _RST:
+    if flags & TCP_RST:
         return None
-    length = max(0, len(segment) - (offset >> 4) * 4) + bool(flags & _SYN) + bool(flags & _FIN)
-    own = acknowledged if flags & _ACK else 0
-    return _TCP.pack(target, source, own, (sequence + length) & 0xFFFFFFFF, 5 << 4, _RST | _ACK, 0, 0, 0)
+    length = max(0, len(segment) - (offset >> 4) * 4) + bool(flags & TCP_SYN) + bool(flags & TCP_FIN)
+    own = acknowledged if flags & TCP_ACK else 0
+    return _TCP.pack(
+        target, source, own, (sequence + length) & 0xFFFFFFFF, 5 << 4, TCP_RST | TCP_ACK, 0, 0, 0
+    )
 
 
 def _unreachable(packet: Packet) -> tuple[int, bytes | None]:

@@ -30,11 +30,11 @@ from agent.datapath.pipeline.packet_in_flows import RESET_METER, meter
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.net.frame import frame, tcp_header
 from agent.net.packet import Packet, address
+from agent.net.protocols import TCP_ACK, TCP_RST, TCP_SYN
 from agent.net.reject_packets import TTL, refusal
 
 _OWNER = "ended-connections"
 _PRIORITY = HIGH + 50  # before all flows that forward a known connection
-_SYN, _RST, _ACK = 0x02, 0x04, 0x10
 _MAX_AWAITED = 4096
 _TAGGED = 0x1000
 
@@ -62,12 +62,14 @@ class Resets:
             return 0
         sent = 0
         if way := self._way_to_client(entry):
-            header = tcp_header(entry.port, entry.source_port, sequence=0, acknowledged=0, flags=_SYN | _ACK)
+            header = tcp_header(
+                entry.port, entry.source_port, sequence=0, acknowledged=0, flags=TCP_SYN | TCP_ACK
+            )
             self._awaited[entry.source, entry.source_port, entry.responder, entry.responder_port] = None
             sent += self._probe(entry.destination, entry.source, header, *way)
         if server := self._interfaces.by_ip(address(entry.responder)[0]):
             header = tcp_header(
-                entry.source_port, entry.responder_port, sequence=0, acknowledged=0, flags=_SYN
+                entry.source_port, entry.responder_port, sequence=0, acknowledged=0, flags=TCP_SYN
             )
             actions = _source_nat(entry.mark, entry.version) + a.output(server.ofport)
             self._awaited[entry.destination, entry.port, entry.source, entry.source_port] = None
@@ -120,7 +122,7 @@ class Resets:
 def _as_reset(packet: Packet) -> bytes:
     sequence = int.from_bytes(packet.payload[4:8])
     header = tcp_header(
-        packet.source_port, packet.destination_port, sequence=sequence, acknowledged=0, flags=_RST
+        packet.source_port, packet.destination_port, sequence=sequence, acknowledged=0, flags=TCP_RST
     )
     return frame(
         packet.frame[:6], packet.frame[6:12], packet.source, packet.destination, f.PROTO_TCP, header, TTL

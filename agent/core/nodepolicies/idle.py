@@ -23,7 +23,7 @@ from agent.host.netlink import Netlink
 from agent.net.frame import frame, tcp_header
 from agent.net.model import Direction, PolicyRule, Precedence
 from agent.net.packet import address
-from agent.net.protocols import PROTO_TCP
+from agent.net.protocols import PROTO_TCP, TCP_ACK, TCP_SYN
 from agent.net.reject_packets import TTL
 from runtime import log
 from runtime.backoff import Backoff
@@ -38,7 +38,6 @@ PAUSE_FACTOR = 4  # times the duration of its scan
 RATE = 1000  # probes per second
 BATCH = 20  # probes in one step of the event loop
 
-_SYN, _ACK = 0x02, 0x10
 _ETHERNET_HEADER = 14
 _NODE = frozenset({IPv4Address(0)})  # stands for the side of a rule that is empty, because it is the Node
 
@@ -77,7 +76,7 @@ class IdleConnections:
     async def _find_denied(self, rules: Sequence[PolicyRule]) -> list[tuple[Entry, Direction]]:
         """Return the Node's own connections that the rules end. Raises OSError.
 
-        That includes recently reset ones: if only the server has sent, the client is still waiting.
+        That includes closed entries: if only the server has sent, the client is still waiting.
         """
         own = {each.ip.packed for each in await self._netlink.call(lambda: local_addresses(Role.ANY))}
         chains, denied, pace = await asyncio.to_thread(_chains, rules), [], Pace()
@@ -131,12 +130,12 @@ def _probes(entry: Entry, direction: Direction) -> Iterator[tuple[bytes, str]]:
     dialed = entry.destination, entry.port
     if direction is Direction.INGRESS:
         if entry.is_open_tcp:
-            yield _probe(*client, *server, _SYN | _ACK)
-        yield _probe(*server, entry.reply_to, entry.source_port, _SYN | _ACK)
+            yield _probe(*client, *server, TCP_SYN | TCP_ACK)
+        yield _probe(*server, entry.reply_to, entry.source_port, TCP_SYN | TCP_ACK)
     else:
         if entry.is_open_tcp:
-            yield _probe(*client, *dialed, _SYN)
-        yield _probe(*dialed, *client, _SYN | _ACK)
+            yield _probe(*client, *dialed, TCP_SYN)
+        yield _probe(*dialed, *client, TCP_SYN | TCP_ACK)
 
 
 def _probe(source: bytes, source_port: int, destination: bytes, port: int, flags: int) -> tuple[bytes, str]:
