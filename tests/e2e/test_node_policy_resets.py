@@ -6,8 +6,8 @@ from contextlib import nullcontext
 
 import pytest
 
+from tests.e2e.connections import END, NODE_1, SERVERS, Cluster, assert_reset, exchange
 from tests.e2e.handover import TCP
-from tests.e2e.test_open_connections import END, NODE_1, SERVERS, Cluster, assert_reset, exchange
 from tests.support.lab import running_lab
 from tests.support.ports import fresh_port
 
