@@ -24,7 +24,7 @@ from controller.core.context import Controller
 from controller.core.feature import Feature
 from controller.core.readiness import ReadinessAuthorizer
 from controller.core.replicas.peers import Peers
-from runtime import allocator, command, log
+from runtime import allocator, command, health, log
 from runtime.tasks import OnCrash, Supervisor
 
 logger = log.get("controller")
@@ -44,6 +44,9 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     _start_background_tasks(controller, access)
     for feature in features:
         feature.start(supervisor)
+    supervisor.start(
+        "health", lambda: health.keep_reporting(lambda: (each for one in features for each in one.findings()))
+    )
     _lead(controller, features)
 
 

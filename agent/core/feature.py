@@ -24,7 +24,7 @@ from agent.config import Settings
 from agent.core.api.handlers import Handler
 from agent.core.context import Agent
 from agent.datapath.pipeline.client import ProgrammerError
-from runtime import log
+from runtime import health, log
 from runtime.backoff import Backoff
 from runtime.tasks import OnCrash, Supervisor
 
@@ -88,6 +88,10 @@ class Feature:
     async def on_ovs_restart(self) -> None:
         """Called after vswitchd has restarted and its flows are reinstalled."""
 
+    def findings(self) -> Iterable[health.Finding]:
+        """Return the feature's lasting problems. Called every few seconds, so it must not do I/O."""
+        return ()
+
 
 class Features:
     """Creates the enabled features and calls their lifecycle hooks.
@@ -142,8 +146,12 @@ class Features:
         for feature in self._made:
             if feature not in self._started_early:
                 feature.start(supervisor)
+        supervisor.start("health", lambda: health.keep_reporting(self._findings))
         supervisor.start("conntrack", self._agent.conntrack.run)
         supervisor.start("prune", self._prune, OnCrash.REPORT)
+
+    def _findings(self) -> Iterable[health.Finding]:
+        return (finding for feature in self._made for finding in feature.findings())
 
     async def _prune(self) -> None:
         """Remove the previous agent's stale flows once all features have declared their desired state."""

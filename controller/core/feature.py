@@ -15,7 +15,7 @@ Enabled features are created, and their hooks called, in the order listed in ``c
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
 from apiserver.admission import Handler
@@ -25,6 +25,7 @@ from client.leaderelection.leader_tasks import Work
 from controller.config import Settings
 from controller.core.context import Controller
 from controller.core.informers.watches import Watches
+from runtime import health
 from runtime.tasks import Supervisor
 
 
@@ -77,3 +78,7 @@ class Feature:
         They start whenever this replica becomes the leader, and are cancelled when it loses the Lease.
         """
         return {}
+
+    def findings(self) -> Iterable[health.Finding]:
+        """Return the feature's lasting problems. Called every few seconds, so it must not do I/O."""
+        return ()
