@@ -1,7 +1,7 @@
 """List and watch one resource, passing raw objects to a handler, which decodes them.
 
 This is the Kubernetes informer loop: list, watch from the last version seen, and list again after 410.
-Failures are retried with jittered backoff.
+Failures are retried with jittered backoff, and reported to `runtime.health` if they last.
 
 As in client-go, a list requests any state not older than the last one seen. kube-apiserver serves that from
 memory; a consistent or paginated list reads etcd and costs four times as much, so it is only the fallback.
@@ -30,7 +30,7 @@ from client.protobuf_listing import MessageSplitter
 from client.resources import CUSTOM_RESOURCE_DEFINITIONS
 from client.rest import JSON, PROTOBUF, RestClient
 from client.watch import WatchFrame, error_of, watch
-from runtime import log, metrics
+from runtime import health, log, metrics
 from runtime.backoff import Backoff
 from runtime.clustersize import max_reconnect_delay, period_factor
 
@@ -39,6 +39,7 @@ logger = log.get("client.reflector")
 # Servers send a BOOKMARK about every minute, so longer silence means a dead connection.
 IDLE_SECONDS = 150.0
 LIST_IDLE_SECONDS = 30.0
+COMPONENT = "kubernetes-api"  # of health findings
 PAGE_SIZE = 500  # objects per list request; a page of 3 kB Pods is 1.5 MB and decodes in a few ms
 
 _WATCHES = metrics.gauge(
@@ -130,9 +131,15 @@ class Reflector:
         self._missing_backoff = copy.copy(self._backoff)  # while an optional resource is not installed
         self._in_pages = False  # the last attempt at a whole list has failed
         self._complaint = ""  # the last failure logged: the same one is not repeated
+        self._outage = health.Outage()
 
     async def run(self) -> None:
         """List and watch until cancelled."""
+        self._outage.update(None)
+        with health.reporting(self._outage.findings):
+            await self._list_and_watch()
+
+    async def _list_and_watch(self) -> None:
         fresh = True
         while True:
             try:
@@ -153,13 +160,14 @@ class Reflector:
                         self._complaint = "gone"
                         continue
                 if self.missing and self._optional:
+                    self._outage.update(None)
                     await self._wait_for_it()
                     continue
-                self._complain(str(error))
+                self._complain(error)
             except Silent:
                 logger.log(log.V(1), "The watch of %s received no data, reconnecting", self.path)
             except ConnectionFailed as error:
-                self._complain(str(error))
+                self._complain(error)
                 limit = max_reconnect_delay(self.client.cluster_size())
                 self._reconnect_backoff.maximum = min(limit, self._backoff.maximum)
                 await self._reconnect_backoff.wait()
@@ -191,10 +199,24 @@ class Reflector:
             return False
         return bool(found.metadata.resource_version) and not found.items
 
-    def _complain(self, sentence: str) -> None:
+    def _complain(self, error: ApiError | ConnectionFailed) -> None:
+        self._outage.update(self._finding(error))
+        sentence = str(error)
         level = log.V(2) if sentence == self._complaint else logging.WARNING
         logger.log(level, "Failed to list or watch %s: %s", self.path, sentence)
         self._complaint, self.failing = sentence, True
+
+    def _finding(self, error: ApiError | ConnectionFailed) -> health.Finding:
+        if isinstance(error, ConnectionFailed):  # without the path, so that all watches share one finding
+            reason = str(error).replace(self.path, "", 1).rstrip(".")
+            cause = f"Watches of the Kubernetes API fail, so changes wait: {reason}."
+            return health.Finding(COMPONENT, cause, "Check kube-apiserver and the network path to it.")
+        cause = f"The watch of {self.path} fails, so changes wait: {error}."
+        if error.status not in (403, 404):
+            return health.Finding(COMPONENT, cause, "Check kube-apiserver.")
+        # A resource that is not installed has no objects to miss.
+        severity = health.Severity.WARNING if error.status == 404 else health.Severity.FAILURE
+        return health.Finding(COMPONENT, cause, "Apply the CRDs and roles of this version again.", severity)
 
     def _recovered(self) -> None:
         self._complaint, self.failing = "", False
@@ -272,7 +294,14 @@ class Reflector:
             "timeoutSeconds": random.randint(300, 600),
             **self._selectors,
         }
-        async with aclosing(watch(self.client, self.path, query, idle_timeout=IDLE_SECONDS)) as batches:
+        events = watch(
+            self.client,
+            self.path,
+            query,
+            idle_timeout=IDLE_SECONDS,
+            on_open=lambda: self._outage.update(None),
+        )
+        async with aclosing(events) as batches:
             async for batch in batches:
                 await self._hand_over(batch)
                 self._recovered()

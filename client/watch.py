@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 
 import msgspec
 
@@ -37,15 +37,18 @@ async def watch(
     protobuf: bool = False,
     idle_timeout: float | None = None,
     max_frame: int = MAX_FRAME,
+    on_open: Callable[[], None] = lambda: None,
 ) -> AsyncGenerator[list[WatchFrame], None]:
     """Yield batches of watch events until the server ends the watch or the iterator is closed.
 
     ``query`` must include ``watch=1`` and any ``resourceVersion``. Objects are JSON text or enveloped
     protobuf (``apis.envelope.unwrap``). Raises ApiError, or ConnectionFailed (also for a malformed stream).
+    ``on_open`` is called when the server has accepted the watch.
     """
     decoder = ProtobufWatchDecoder(max_frame) if protobuf else _JSONDecoder(max_frame)
     accept = f"{PROTOBUF};stream=watch, {PROTOBUF}" if protobuf else JSON
     async with client.stream(path, query=query, accept=accept, idle_timeout=idle_timeout) as chunks:
+        on_open()
         try:
             async for chunk in chunks:
                 events = decoder.feed(chunk)

@@ -6,6 +6,8 @@ A ``Supervisor`` logs each crash and then applies the task's policy:
     END      stop the process, which cannot work without this task
     REPORT   do nothing more (for one-shot tasks)
 
+A task that keeps crashing is reported to `runtime.health`.
+
 A signal or a crashed END task calls ``request_stop``. ``close`` then cancels all tasks, newest first, and
 runs the closers.
 """
@@ -14,11 +16,13 @@ from __future__ import annotations
 
 import asyncio
 import enum
-from collections.abc import Awaitable, Callable, Coroutine
+import math
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any
 
-from runtime import log, metrics
+from runtime import health, log, metrics
 from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.timeouts import wait_for
 
 logger = log.get("runtime.tasks")
@@ -28,6 +32,25 @@ class OnCrash(enum.Enum):
     RESTART = "restart"
     END = "end"
     REPORT = "report"
+
+
+class _Crashes:
+    """A series of crashes of one task, which ends after ``health.LASTING`` seconds without another."""
+
+    def __init__(self, task: str) -> None:
+        self._task = task
+        self._first = self._last = -math.inf
+        self._error = ""
+
+    def record(self, error: Exception) -> None:
+        now = loop_time()
+        if now - self._last > health.LASTING:
+            self._first = now
+        self._last, self._error = now, f"{type(error).__name__}: {error}".rstrip(".: ")
+
+    def findings(self) -> Iterator[health.Finding]:
+        if loop_time() - self._last <= health.LASTING <= self._last - self._first:
+            yield health.Finding(self._task, f"The task {self._task} keeps crashing: {self._error}.")
 
 
 class Supervisor:
@@ -67,27 +90,33 @@ class Supervisor:
         backoff: Backoff | None,
     ) -> None:
         backoff = backoff or Backoff(initial=0.2, maximum=30, reset_after=60)
-        while True:
-            try:
-                await factory()
-                return
-            except asyncio.CancelledError:
-                raise
-            except Exception as error:
-                metrics.TASK_CRASHES.labels(name).inc()
-                if on_crash is OnCrash.END:
-                    logger.critical(
-                        "The task %s crashed and the process cannot go on without it", name, exc_info=error
+        crashes = _Crashes(name)
+        with health.reporting(crashes.findings):
+            while True:
+                try:
+                    await factory()
+                    return
+                except Exception as error:
+                    if not self._restarts_after(name, error, on_crash):
+                        return
+                    crashes.record(error)
+                    delay = backoff.next()
+                    logger.error(
+                        "The task %s crashed and is restarted in %.1f s", name, delay, exc_info=error
                     )
-                    self.failed = self.failed or error
-                    self.request_stop()
-                    return
-                if on_crash is OnCrash.REPORT:
-                    logger.error("The task %s crashed", name, exc_info=error)
-                    return
-                delay = backoff.next()
-                logger.error("The task %s crashed and is restarted in %.1f s", name, delay, exc_info=error)
                 await asyncio.sleep(delay)
+
+    def _restarts_after(self, name: str, error: Exception, on_crash: OnCrash) -> bool:
+        metrics.TASK_CRASHES.labels(name).inc()
+        if on_crash is OnCrash.END:
+            logger.critical(
+                "The task %s crashed and the process cannot go on without it", name, exc_info=error
+            )
+            self.failed = self.failed or error
+            self.request_stop()
+        elif on_crash is OnCrash.REPORT:
+            logger.error("The task %s crashed", name, exc_info=error)
+        return on_crash is OnCrash.RESTART
 
     def on_close(self, name: str, closer: Callable[[], Awaitable[object]]) -> None:
         """Run ``closer`` when the supervisor closes, after the tasks were cancelled, the last added first."""

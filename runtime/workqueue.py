@@ -5,8 +5,9 @@
     await queue.run()   # until it is cancelled
 
 A key that is added while it is being reconciled is reconciled again afterwards, never twice at a time. So
-``reconcile`` needs to read only the current state. A key that fails is retried with back-off. `ReconcileLoop`
-is the same loop for a component that reconciles all of its state at once.
+``reconcile`` needs to read only the current state. A key that fails is retried with back-off, and is
+reported to `runtime.health` if it still fails a minute later. `ReconcileLoop` is the same loop for a
+component that reconciles all of its state at once.
 """
 
 from __future__ import annotations
@@ -15,11 +16,13 @@ import asyncio
 import copy
 import logging
 import time
-from collections.abc import Awaitable, Callable, Hashable
-from typing import Generic, TypeVar
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from typing import Generic, NamedTuple, TypeVar
 
-from runtime import log, metrics
+from runtime import health, log, metrics
 from runtime.backoff import Backoff
+from runtime.health import Finding, Severity
+from runtime.loopclock import loop_time
 
 logger = log.get(__name__)
 
@@ -45,12 +48,26 @@ ERRORS = metrics.counter(
 class Retry(Exception):
     """Raised by a reconciler that has reported its own failure. The failure is counted but not logged again.
 
-    ``after``: seconds until the retry, in place of the back-off.
+    ``after``: seconds until the retry, in place of the back-off. ``cause`` is the reason in a health finding;
+    the default is the exception from which this one is raised.
     """
 
-    def __init__(self, after: float | None = None) -> None:
-        super().__init__()
+    def __init__(self, after: float | None = None, *, cause: str = "") -> None:
+        super().__init__(cause)
         self.after = after
+
+
+class _Failure(NamedTuple):
+    backoff: Backoff
+    since: float
+    logged: str = ""  # the last error that the queue has logged
+    lasting: str = ""  # the last error, once the key has failed for ``health.LASTING``
+
+
+def _describe(error: BaseException) -> str:
+    if isinstance(error, Retry) and not str(error):
+        return _describe(error.__cause__) if error.__cause__ else "the log has the reason"
+    return str(error) or type(error).__name__
 
 
 def _default_backoff() -> Backoff:
@@ -67,6 +84,10 @@ class WorkQueue(Generic[Key]):
     ``resync``: seconds after a success until the key is reconciled again, up to `discard`. A worker waits
     ``debounce`` seconds before each reconciliation, to batch changes, and ``cooldown`` seconds after it, to
     limit the rate. A reconciler may change these two attributes.
+
+    ``severity`` and ``remedy`` are those of the health finding for a lasting failure. The default is a
+    warning, because one user's object must not make the cluster unhealthy. Pass None if the reconciler
+    reports a finding or a condition itself.
     """
 
     def __init__(
@@ -82,6 +103,8 @@ class WorkQueue(Generic[Key]):
         debounce: float = 0.0,
         cooldown: float = 0.0,
         log_level: int = logging.WARNING,
+        severity: Severity | None = Severity.WARNING,
+        remedy: str = "",
     ) -> None:
         self._reconcile = settle
         self._name = name
@@ -93,11 +116,12 @@ class WorkQueue(Generic[Key]):
         self.debounce = debounce
         self.cooldown = cooldown
         self._log_level = log_level
+        self._severity, self._remedy = severity, remedy
         self._due: dict[Key, None] = {}  # in the order of arrival
         self._busy: set[Key] = set()
         self._again: dict[Key, bool] = {}  # busy keys that were added again; True: skip the back-off
         self._discarded: set[Key] = set()  # busy keys that need no retry or resync
-        self._failing: dict[Key, tuple[Backoff, str]] = {}  # with the last error that was logged here
+        self._failing: dict[Key, _Failure] = {}
         self._timers: dict[Key, asyncio.TimerHandle] = {}
         self._idle: list[asyncio.Future[None]] = []  # one for each waiting worker
 
@@ -143,12 +167,13 @@ class WorkQueue(Generic[Key]):
         """Run until cancelled. Keys that are unfinished then are queued for the next run."""
         QUEUE_LENGTH.labels(self._name).set_function(self._due.__len__)
         try:
-            if self._workers == 1:
-                await self._work()
-            else:
-                async with asyncio.TaskGroup() as group:
-                    for _ in range(self._workers):
-                        group.create_task(self._work())
+            with health.reporting(self._findings):
+                if self._workers == 1:
+                    await self._work()
+                else:
+                    async with asyncio.TaskGroup() as group:
+                        for _ in range(self._workers):
+                            group.create_task(self._work())
         finally:
             QUEUE_LENGTH.labels(self._name).set_function(lambda: 0)  # a former leader has no backlog
             unfinished = [*self._busy, *self._timers]
@@ -173,7 +198,7 @@ class WorkQueue(Generic[Key]):
             started, delay = time.perf_counter(), self._resync
             try:
                 await self._reconcile(key)
-                if (failure := self._failing.pop(key, None)) and failure[1]:
+                if (failure := self._failing.pop(key, None)) and failure.logged:
                     level = min(logging.INFO, self._log_level)
                     logger.log(level, "Reconciled %s after earlier failures", self._subject(key))
             except Exception as error:
@@ -199,7 +224,7 @@ class WorkQueue(Generic[Key]):
 
     def _report(self, key: Key, error: Exception) -> float:
         """Log a failure, and return the seconds until the retry."""
-        backoff, last_error = self._failing.get(key) or (self._new_backoff(), "")
+        backoff, since, last_error, _ = self._failing.get(key) or _Failure(self._new_backoff(), loop_time())
         text, delay = str(error) or type(error).__name__, backoff.next()
         message = f"Failed to reconcile {self._subject(key)}, retrying in {max(delay, self.cooldown):.1f} s"
         if isinstance(error, Retry):
@@ -212,15 +237,25 @@ class WorkQueue(Generic[Key]):
             self._on_error(key, error)
         elif text != last_error:
             logger.log(self._log_level, "%s: %s", message, text)
-        self._failing[key] = backoff, text
+        # Only an attempt shows that a failure lasts: its cause may be gone during the back-off.
+        lasting = _describe(error) if loop_time() - since >= health.LASTING else ""
+        self._failing[key] = _Failure(backoff, since, text, lasting)
         return delay
+
+    def _findings(self) -> Iterator[Finding]:
+        lasting = [key for key, failure in self._failing.items() if failure.lasting]
+        if lasting and self._severity is not None:
+            subject = self._subject(lasting[0]) + (" and others" if len(lasting) > 1 else "")
+            cause = f"Reconciling {subject} keeps failing: {self._failing[lasting[0]].lasting.rstrip('.')}."
+            yield Finding(self._name, cause, self._remedy, self._severity)
 
 
 class ReconcileLoop(WorkQueue[None]):
     """Calls ``reconcile`` after each `trigger`, and at the start unless ``at_start`` is false.
 
     ``reconcile`` may return a number of seconds for `trigger_after`. If ``retry`` is false, an exception
-    ends `run`. See `WorkQueue` for the other arguments.
+    ends `run`. By default, a lasting failure makes the daemon unhealthy. See `WorkQueue` for the other
+    arguments.
     """
 
     def __init__(
@@ -236,6 +271,8 @@ class ReconcileLoop(WorkQueue[None]):
         log_level: int = logging.WARNING,
         at_start: bool = True,
         retry: bool = True,
+        severity: Severity | None = Severity.FAILURE,
+        remedy: str = "",
     ) -> None:
         async def reconcile_once(_: None) -> None:
             if (delay := await reconcile(*self._arguments)) is not None:
@@ -251,6 +288,8 @@ class ReconcileLoop(WorkQueue[None]):
             debounce=debounce,
             cooldown=cooldown,
             log_level=log_level,
+            severity=severity,
+            remedy=remedy,
         )
         self._at_start = at_start
         self._retry = retry
