@@ -11,6 +11,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.resources import Resource
 from client.rest import RestClient
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop
 
@@ -75,5 +76,12 @@ async def keep_updated(
         written, written_at = current, loop_time()
 
     backoff = Backoff(retry, retry, jitter=0)
-    loop = ReconcileLoop(name, reconcile, expected=(ApiError, ConnectionFailed), backoff=backoff, resync=poll)
+    loop = ReconcileLoop(
+        name,
+        reconcile,
+        expected=(ApiError, ConnectionFailed),
+        backoff=backoff,
+        resync=poll,
+        severity=Severity.WARNING,
+    )
     await loop.run()

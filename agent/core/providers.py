@@ -17,7 +17,7 @@ from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.requests import Request
 from agent.core.conntrack.entries import Entry
 from agent.net.model import IPAddress, PolicyRule, ServiceName
-from apis.antrea import heldpods, pathmtu
+from apis.antrea import pathmtu
 from apiserver.diagnostics.bundles import SupportBundles
 
 
@@ -121,12 +121,6 @@ class PathMTUProvider(ABC):
     @abstractmethod
     def mtu_report(self) -> pathmtu.Report:
         """Return the latest measurements of the paths to other Nodes."""
-
-
-class HoldProvider(ABC):
-    @abstractmethod
-    def hold_report(self) -> heldpods.Report:
-        """Return this Node's held Pods, and the Nodes that cause their holds."""
 
 
 class RuleCounters(ABC):

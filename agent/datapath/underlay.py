@@ -145,7 +145,7 @@ class Underlay:
 
     async def _sync(self) -> None:
         if not await self.reconcile():
-            raise Retry
+            raise Retry(cause=f"no packet can cross a tunnel to another Node: {self.problem}")
 
     async def reconcile(self) -> bool:
         """Reconcile the underlay and return whether tunnels work. Errors are stored in ``problem``."""

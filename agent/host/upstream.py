@@ -25,6 +25,7 @@ from agent.host.firewall.iptables import OWN_CHAINS
 from agent.host.gateway import FAMILY
 from agent.host.nft_netlink import delete_table, list_tables
 from agent.net.wellknown import VIRTUAL_IP
+from runtime.text import abbreviate
 
 # All names and numbers are those of Antrea v2.7.
 ROUTE_PROTOCOL = 3  # RTPROT_BOOT
@@ -50,7 +51,7 @@ def find_leftovers(ovs_run_dir: Path) -> list[str]:
         "IP rules for table": {str(_REPLY_TABLE) for _ in _rules()},
         "files": {path.name for path in _files(ovs_run_dir)},
     }
-    return [f"{kind} {_abbreviate(sorted(names))}" for kind, names in found.items() if names]
+    return [f"{kind} {abbreviate(sorted(names), 3)}" for kind, names in found.items() if names]
 
 
 def remove_leftovers(ovs_run_dir: Path) -> None:
@@ -120,7 +121,3 @@ def _deleting(subject: str) -> Iterator[None]:
 
 def _files(ovs_run_dir: Path) -> list[Path]:
     return [path for path in ovs_run_dir.glob("*") if _FILES.fullmatch(path.name)]
-
-
-def _abbreviate(names: list[str]) -> str:
-    return ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")

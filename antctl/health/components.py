@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
 from antctl.api.session import status_message
 from antctl.errors import CommandError, Forbidden
-from antctl.health.conditions import ENCRYPTED, ailment, silence
+from antctl.health.conditions import BETWEEN_NODES, findings, silence
 from antctl.kube import manifests
 from antctl.kube.client import (
     AGENT,
@@ -26,6 +26,7 @@ from antctl.kube.client import (
 )
 from antctl.kube.pods import diagnose, is_unreachable
 from antctl.output import decode
+from apis.antrea.health import HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
@@ -56,10 +57,23 @@ class Component:
     summary: str
     problems: list[Problem]
     complete: bool = True  # false if a part could not be checked, which is not a failure
+    warnings: list[Problem] = field(default_factory=list)
 
     @property
     def state(self) -> str:
-        return "Problem" if self.problems else "OK" if self.complete else "Unknown"
+        if self.problems:
+            return "Problem"
+        return "Warning" if self.warnings else "OK" if self.complete else "Unknown"
+
+    def add(self, subject: str, found: Iterable[Finding], log: str) -> None:
+        """Add a daemon's findings. Those without a remedy become one problem, with the command ``log``."""
+        causes: dict[tuple[str, str, str], list[str]] = {}
+        for each in found:
+            who = f"{subject} {each.replica}".rstrip()
+            causes.setdefault((each.severity, who, each.remedy or log), []).append(each.cause)
+        for (severity, who, remedy), texts in causes.items():
+            listed = self.problems if severity == "failure" else self.warnings
+            listed.append(Problem(who, " ".join(dict.fromkeys(texts)), remedy))
 
 
 def workload(
@@ -118,57 +132,94 @@ def _required_workload(
 
 def controllers(kube: Kube) -> Component:
     component = _required_workload(kube, CONTROLLER)
-    reason = ailment(kube.get(CONTROLLER_INFO).get("controllerConditions") or [])
-    if reason and not component.problems:
-        component.problems.append(Problem("antrea-controller", reason, CONTROLLER_LOG))
+    found = findings(kube.get(CONTROLLER_INFO))
+    if component.problems:  # they explain a silence
+        found = [each for each in found if each.component != "heartbeat"]
+    component.add("antrea-controller", found, CONTROLLER_LOG)
     return component
 
 
+def agent_log(node: str, info: Object) -> str:
+    pod = info.get("podRef", {}).get("name")
+    return f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else f"kubectl describe node {node}"
+
+
+def _own_findings(info: Object) -> list[Finding]:
+    return [each for each in findings(info) if each.component not in BETWEEN_NODES]
+
+
 def agents(kube: Kube, unmoved: Collection[str] = ()) -> Component:
-    """Report one problem per Node: that it is down, or else its Pod's state and its agent's own report.
+    """Report for each Node that it is down, or else its Pod's state and its agent's own findings.
 
     ``unmoved`` are the Nodes that a migration has not finished moving.
     """
     nodes = kube.linux_nodes()
     component = _required_workload(kube, AGENT, set(map(name_of, nodes)), may_be_empty=bool(unmoved))
-    problems = {problem.subject: problem for problem in component.problems}
+    problems = {problem.subject: [problem] for problem in component.problems}
     infos = {name_of(info): info for info in kube.items(AGENT_INFOS)}
-    unchecked = []
+    unchecked, warnings = [], []
     for node in (each for each in nodes if name_of(each) not in unmoved):
         subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
         describe = f"kubectl describe node {name_of(node)}"
         conditions = info.get("agentConditions") or []
-        unencrypted = [each for each in conditions if each["type"] == ENCRYPTED and each["status"] != "True"]
-        ready = condition(node, "Ready")
         if not any(c["type"] == "CNIPluginReady" and c.get("reason") != "NotChecked" for c in conditions):
             unchecked.append(name_of(node))
         if is_unreachable(node):
-            problems[subject] = Problem(subject, "the Node is unreachable", describe)
-        elif reason := ailment(conditions) or " ".join(each.get("message", "") for each in unencrypted):
-            pod = info.get("podRef", {}).get("name")
-            remedy = f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else describe
-            if (known := problems.get(subject)) is None:
-                problems[subject] = Problem(subject, reason, remedy)
-            elif not silence(conditions):
-                problems[subject] = replace(known, reason=f"{known.reason}; its last report: {reason}")
-        elif ready.get("status") == "False":
-            reason = f"the Node is not ready: {ready.get('message', '')}"
-            problems.setdefault(subject, Problem(subject, reason, describe))
+            problems[subject] = [Problem(subject, "the Node is unreachable", describe)]
+            continue
+        own = Component("", [])
+        own.add(subject, _own_findings(info), agent_log(name_of(node), info))
+        warnings += own.warnings
+        if subject in problems:
+            if own.problems and not silence(conditions):
+                [known], last = problems[subject], " ".join(each.reason for each in own.problems)
+                problems[subject] = [replace(known, reason=f"{known.reason}; its last report: {last}")]
+        elif own.problems:
+            problems[subject] = own.problems
+        elif (ready := condition(node, "Ready")).get("status") == "False":
+            problems[subject] = [
+                Problem(subject, f"the Node is not ready: {ready.get('message', '')}", describe)
+            ]
     summary = component.summary
     if unchecked and not problems and not in_lab(kube.session):
         summary += f"; CNI directories not checked on {abbreviate(unchecked, 3)}"
-    return Component(summary, list(problems.values()))
+    return Component(summary, [each for some in problems.values() for each in some], warnings=warnings)
+
+
+def between_nodes(kube: Kube, name: str, unmoved: Container[str] = ()) -> Component:
+    """Collect the agents' findings of the component ``name``, which is one of ``BETWEEN_NODES``."""
+    nodes = {name_of(node): node for node in kube.linux_nodes()}
+    running = {
+        node
+        for node in nodes
+        if node not in unmoved and condition(nodes[node], "Ready").get("status", "True") == "True"
+    }
+    component = Component("", [])
+    for info in kube.items(AGENT_INFOS):
+        if (node := name_of(info)) in nodes and node not in unmoved:
+            found = (each for each in findings(info, running) if each.component == name)
+            component.add(f"antrea-agent on {node}", found, agent_log(node, info))
+    return component
+
+
+def held_pods(kube: Kube) -> Component | None:
+    """Return None if no agent reports a held Pod."""
+    component = between_nodes(kube, HELD_PODS)
+    nodes = {each.subject.rpartition(" ")[2] for each in component.problems}
+    return replace(component, summary=f"held on {abbreviate(sorted(nodes), 3)}") if nodes else None
 
 
 def agent_reports(kube: Kube, nodes: Collection[str]) -> list[Problem]:
     """Return the problems that the agents of some Nodes report, or that they have not reported yet."""
-    problems = []
+    component = Component("", [])
     for node in nodes:
         info = kube.get(f"{AGENT_INFOS}/{node}")
-        conditions = info.get("agentConditions") if "antrea-py" in info.get("version", "") else None
-        if reason := ailment(conditions or []):
-            problems.append(Problem(f"antrea-agent on {node}", reason, "antctl status"))
-    return problems
+        found = _own_findings(info if "antrea-py" in info.get("version", "") else {})
+        # Encryption needs the other Nodes, which may not have moved yet.
+        component.add(
+            f"antrea-agent on {node}", (f for f in found if f.component != "encryption"), "antctl status"
+        )
+    return component.problems
 
 
 def api_services(kube: Kube) -> Component:

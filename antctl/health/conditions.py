@@ -1,19 +1,20 @@
-"""Interpret the conditions of an AntreaAgentInfo or AntreaControllerInfo."""
+"""Read the heartbeat and the health findings of an AntreaAgentInfo or AntreaControllerInfo."""
 
 from __future__ import annotations
 
+from collections.abc import Container
 from datetime import UTC, datetime, timedelta
 from typing import Any
+
+import msgspec
+
+from apis.antrea.health import ANNOTATION, CONNECTIVITY, HELD_PODS, PATH_MTU, Finding, Report, of_conditions
 
 Document = dict[str, Any]
 
 ENCRYPTED = "TrafficEncrypted"
 SILENT = timedelta(minutes=3)  # agents report once a minute
-_DOWN = {
-    "ControllerConnectionUp": "It has no connection to the controller, so changes of policies wait.",
-    "OVSDBConnectionUp": "It has no connection to ovsdb-server.",
-    "OpenflowConnectionUp": "It has no connection to ovs-vswitchd.",
-}
+BETWEEN_NODES = (CONNECTIVITY, HELD_PODS, PATH_MTU)  # antctl status has a line for each
 
 
 def heartbeat(conditions: list[Document]) -> str:
@@ -33,8 +34,41 @@ def silence(conditions: list[Document]) -> str:
 def ailment(conditions: list[Document]) -> str:
     """Describe a controller's or agent's unhealthy condition, or return "" if there is none."""
     messages = dict.fromkeys(
-        each.get("message") or _DOWN.get(each["type"], f"{each['type']} is {each['status']}.")
-        for each in conditions
-        if each["status"] != "True" and each["type"] != ENCRYPTED
+        each.cause for each in of_conditions(conditions) if each.component != "encryption"
     )
     return silence(conditions) or " ".join(messages)
+
+
+def conditions_of(info: Document) -> list[Document]:
+    return info.get("agentConditions") or info.get("controllerConditions") or []
+
+
+def reported(info: Document) -> list[Finding]:
+    """Return the findings of a daemon's last report. An older release reports only conditions."""
+    text = (info.get("metadata", {}).get("annotations") or {}).get(ANNOTATION, "")
+    try:
+        report = msgspec.json.decode(text, type=Report)
+    except (msgspec.DecodeError, RecursionError):
+        report = None
+    if report is None or report.version != info.get("version"):
+        return list(of_conditions(conditions_of(info)))
+    omitted = Finding("health", "warning", f"It has {report.omitted} more problems than its report can hold.")
+    return [*report.findings, *([omitted] if report.omitted else [])]
+
+
+def findings(info: Document, running: Container[str] | None = None) -> list[Finding]:
+    """Return a daemon's current findings, or its silence.
+
+    ``running`` are the Nodes that should carry traffic. That another Node is unreachable is no news.
+    """
+    if silent := silence(conditions_of(info)):
+        held = (each for each in reported(info) if each.component == HELD_PODS)  # holds stay in Open vSwitch
+        return [Finding("heartbeat", "failure", silent), *held]
+    return [
+        each
+        for each in reported(info)
+        if running is None
+        or each.component != CONNECTIVITY
+        or not each.nodes
+        or any(node in running for node in each.nodes)
+    ]

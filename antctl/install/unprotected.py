@@ -8,6 +8,7 @@ from antctl.kube.client import Kube, Object, Progress, abbreviate, name_of, poll
 from antctl.kube.pods import is_ready
 from antctl.status.reporting import Report
 from apis.antrea.agentinfos import NOT_ATTACHABLE, AgentCondition, unprotected_pods
+from apis.antrea.health import shortened
 
 SHOWN = 50  # Pods in a message
 
@@ -25,7 +26,7 @@ def _messages(kube: Kube) -> dict[str, str]:
 def is_otherwise_healthy(kube: Kube, report: Report) -> bool:
     """Return whether the report has no problem but Pods that need a restart. Waiting would not help those."""
     reasons = {problem.reason for component in report.values() for problem in component.problems}
-    return not reasons or reasons <= set(_messages(kube).values())
+    return not reasons or reasons <= set(map(shortened, _messages(kube).values()))
 
 
 def find(kube: Kube) -> list[Object]:

@@ -13,6 +13,7 @@ from antctl.errors import CommandError, Conflict, Forbidden, ServerFailure
 from antctl.output import decode
 from apis.kubernetes import webhooks
 from runtime.interrupts import pause
+from runtime.text import abbreviate as abbreviate
 
 Object = dict[str, Any]
 Progress = Callable[[str], None]
@@ -70,10 +71,6 @@ def path_of(obj: Object) -> str:
     )
     scope = f"/namespaces/{namespace}" if (namespace := obj["metadata"].get("namespace")) else ""
     return f"/{'apis' if '/' in version else 'api'}/{version}{scope}/{plural}/{quote(name_of(obj), safe=':')}"
-
-
-def abbreviate(names: list[str], limit: int = 5) -> str:
-    return ", ".join(names[:limit]) + (f" and {len(names) - limit} more" if len(names) > limit else "")
 
 
 def poll(done: Callable[[], bool], timeout: float, interval: float | None = None) -> bool:

@@ -6,12 +6,13 @@ import math
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden
-from antctl.health import components, holds, pathmtu
+from antctl.health import components, pathmtu
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
     AGENT,
@@ -71,7 +72,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     if policies:  # and the other checks that must not fail an installation
         checks["Path MTU"] = pathmtu.between_nodes
         checks["Policies"] = partial(components.policies, unmoved=unmoved)
-        checks["New Pods"] = holds.check
+        checks["New Pods"] = components.held_pods
         checks["Feature gates"] = components.feature_gates
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
     if trace:
@@ -153,14 +154,18 @@ def wait(
 def to_text(report: Report, command: str = "antctl status") -> str:
     lines = [f"{name:<17}{each.state:<9}{each.summary}" for name, each in report.items()]
     for component in report.values():
-        if component.problems:
+        warnings = [replace(each, subject=f"Warning: {each.subject}") for each in component.warnings]
+        if listed := component.problems + warnings:
             lines.append("")
-        lines += map(_describe, component.problems[:SHOWN])
-        if (more := len(component.problems) - SHOWN) > 0:
+        lines += map(_describe, listed[:SHOWN])
+        if (more := len(listed) - SHOWN) > 0:
             lines.append(f"... and {more} more: {command} -o yaml")
     return "\n".join(lines) + "\n"
 
 
 def _describe(problem: Problem) -> str:
-    reason = "".join(c if c.isprintable() else " " for c in problem.reason[:1000])
-    return wrapped(f"{problem.subject}: {reason}") + f"\n  Next: {problem.remedy}"
+    subject, reason, remedy = (
+        "".join(c if c.isprintable() else " " for c in text[:1000])
+        for text in (problem.subject, problem.reason, problem.remedy)
+    )
+    return wrapped(f"{subject}: {reason}") + f"\n  Next: {remedy}"

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, Literal
 
 import msgspec
 
+from apis.antrea.agentinfos import AgentCondition
+
 ANNOTATION: Final = "antrea.io/health"
 MAX_FINDINGS: Final = 20
-MAX_TEXT: Final = 1000  # characters of a cause or remedy
+MAX_TEXT: Final = 2000  # characters of a cause or remedy
 MAX_NODES: Final = 20  # in one finding
+
+# Components whose faults involve other Nodes. They do not fail an installation or a migration.
+CONNECTIVITY: Final = "connectivity"
+HELD_PODS: Final = "held-pods"
+PATH_MTU: Final = "path-mtu"
 
 
 class Finding(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -27,3 +35,44 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True):
     version: str  # of the daemon; a report of another version is outdated, as after a rollback
     findings: tuple[Finding, ...] = ()
     omitted: int = 0  # findings beyond MAX_FINDINGS
+
+
+# By condition: the component, and the cause if the condition has no message.
+_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
+    AgentCondition.HEALTHY: ("node", ""),
+    AgentCondition.CONTROLLER: (
+        "controller",
+        "It has no connection to the controller, so changes of policies wait.",
+    ),
+    AgentCondition.OVSDB: ("ovsdb", "It has no connection to ovsdb-server."),
+    AgentCondition.OPENFLOW: ("openflow", "It has no connection to ovs-vswitchd."),
+    AgentCondition.CNI_PLUGIN: ("cni-plugin", ""),
+    AgentCondition.ENCRYPTED: ("encryption", ""),
+    AgentCondition.SECONDARY_BRIDGE: ("secondary-bridge", ""),
+    AgentCondition.HOST_NETWORK: ("host-network", ""),
+    AgentCondition.UPSTREAM_REMOVED: ("upstream-leftovers", ""),
+    AgentCondition.PODS_PROTECTED: ("unprotected-pods", ""),
+}
+
+
+def precedence(finding: Finding) -> tuple[bool, bool]:
+    """Order failures first, and among them those of conditions, which often cause the others."""
+    return finding.severity != "failure", all(finding.component != name for name, _ in _CONDITIONS.values())
+
+
+def of_conditions(conditions: Iterable[Mapping[str, str]]) -> Iterator[Finding]:
+    """Yield a failure for each condition of an Info object that is not true."""
+    for each in conditions:
+        if each["status"] != "True":
+            component, cause = _CONDITIONS.get(each["type"], (each["type"], ""))
+            yield Finding(
+                component,
+                "failure",
+                shortened(each.get("message") or cause or f"{each['type']} is {each['status']}."),
+            )
+
+
+def shortened(text: str) -> str:
+    """Return the text as a report holds it."""
+    text = text.encode(errors="replace").decode()  # a file name in an error may not be valid UTF-8
+    return text if len(text) <= MAX_TEXT else text[: MAX_TEXT - 3] + "..."

@@ -159,7 +159,7 @@ class Publisher:
         # Slow down while another client keeps overwriting the same objects.
         self._loop.debounce = calm.next() if self._writes != before else CALM
         if not complete:
-            raise Retry
+            raise Retry(cause="; ".join(f"{what}: {why}" for what, why in self._complaints.items()))
 
     async def round(self) -> bool:
         """Write the CA bundle to every object that needs it, and return whether that succeeded.

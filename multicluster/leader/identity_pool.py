@@ -90,7 +90,7 @@ class IdentityPool:
         block = range(highest + 1, min(highest + BLOCK, MAX_ID) + 1)
         if not block:
             logger.error("All %d IDs are taken; new label identities wait for released ones", MAX_ID)
-            raise Retry
+            raise Retry(cause=f"all {MAX_ID} IDs are taken")
         body = stored | {"data": {KEY: str(block[-1])}}
         if "resourceVersion" in stored["metadata"]:
             await self._kube.request("PUT", CONFIG_MAPS.path(CONFIG_MAP, self._namespace), body=body)

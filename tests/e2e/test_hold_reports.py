@@ -172,13 +172,14 @@ async def hold_and_release(bed, prober, vault, web):
     await start(bed, "new", "node-1", "job")
     await compare(bed, prober, verdicts("new", held=True) | verdicts("old", held=False))
     [problem] = await eventually(partial(holds_in_status, lab))
-    assert problem["subject"] == "Node node-2"
-    assert problem["reason"].endswith("are held: default/new")
+    assert problem["reason"].startswith("The agent on node-2 has not confirmed")
+    assert problem["reason"].endswith("are held: default/new.")
     status = await antctl(lab, "status")
     assert status.returncode == 1
-    assert "New Pods         Problem  1 held" in status.stdout
-    assert "antrea-agent on node-1" not in status.stdout
-    assert "antrea_agent_held_pods 1.0" in agent_get(lab, "node-1", "/metrics")
+    assert "New Pods         Problem  held on node-1" in status.stdout
+    metrics = agent_get(lab, "node-1", "/metrics")
+    assert "antrea_agent_held_pods 1.0" in metrics
+    assert 'antrea_health_findings{component="held-pods",severity="failure"} 1.0' in metrics
     assert "Denied, a hold drops it" in (await antctl(lab, "explain new service/vault:80")).stdout
     assert "not confirmed recent changes of Pods" in (await antctl(lab, "explain old vault:81")).stdout
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o drawing")

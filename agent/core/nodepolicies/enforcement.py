@@ -191,14 +191,14 @@ class NodePolicies:
             if self.saved is not None and not self._has_all_rules() and not self._saved_is_loaded:
                 self._saved_is_loaded = await self.saved.load(self._table)
                 if not self._saved_is_loaded:
-                    raise Retry
+                    raise Retry(cause="the saved Node policies cannot be loaded")
             before = self._failure
             if disturbed or self._changed or self._failure or self._retaining:
                 await self._bring_about()
         if self._failure != before:
             on_failures()
         if self._failure:
-            raise Retry
+            raise Retry(cause=self._failure)
         return RECHECK if self._retaining else None
 
     def _has_all_rules(self) -> bool:

@@ -27,6 +27,7 @@ from agent.net.protocols import PROTO_TCP, TCP_ACK, TCP_SYN
 from agent.net.reject_packets import TTL
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.pace import Pace
 from runtime.workqueue import ReconcileLoop
 
@@ -54,7 +55,12 @@ class IdleConnections:
         self._rules: Sequence[PolicyRule] = ()
         self._rounds = 0  # that are still due
         self.loop = ReconcileLoop(
-            "idle-node-connections", self._wake, expected=(OSError,), backoff=Backoff(1, 60), at_start=False
+            "idle-node-connections",
+            self._wake,
+            expected=(OSError,),
+            backoff=Backoff(1, 60),
+            at_start=False,
+            severity=Severity.WARNING,
         )
 
     def note_enforced(self, rules: Sequence[PolicyRule]) -> None:

@@ -55,6 +55,7 @@ class SavedPolicies:
             resync=RESYNC,
             cooldown=COOLDOWN,
             at_start=False,
+            severity=None,
         )
 
     async def load(self, table: Table | None = None) -> bool:

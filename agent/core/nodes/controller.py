@@ -218,7 +218,7 @@ class NodeController:
             raise
         self.synced.set()
         if self.host_rules.failed:
-            raise Retry
+            raise Retry(cause="the host's nftables rules for Pod traffic cannot be installed")
 
     async def reconcile(self) -> None:
         """Reconcile flows, routes, tunnel endpoints and the annotation. All steps run even if one fails; then

@@ -35,6 +35,7 @@ from agent.host.netlink import Netlink
 from agent.net import bfd
 from agent.net.model import PolicyRule
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -61,6 +62,7 @@ class LivenessPort:
             self._reconcile,
             expected=(OSError, LookupError, DatabaseError, ProgrammerError),
             backoff=Backoff(1, 60),
+            severity=Severity.WARNING,
         )
         switch.policies.rule_listeners.append(self._on_rule)
         switch.when_back("the liveness port", self._repeat_reply)

@@ -19,6 +19,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.loopclock import loop_time
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -85,6 +86,7 @@ class ControllerChannel:
             backoff=Backoff(0.1, 5),
             cooldown=0.1,
             at_start=False,
+            severity=Severity.WARNING,
         )
         self.acknowledger = ReconcileLoop(
             "acknowledgements", self._acknowledge, expected=(ProgrammerError,), at_start=False

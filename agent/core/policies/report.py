@@ -24,6 +24,7 @@ from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.clustersize import max_reconnect_delay, period_factor
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 AT_ONCE = 500  # policies in a request
@@ -79,6 +80,7 @@ class Reporter:
             debounce=GATHER,
             log_level=log.V(1),
             at_start=False,
+            severity=Severity.WARNING,
         )
         self.reported = 0
 

@@ -22,6 +22,7 @@ from agent.net.model import NodeConfig, RemoteNode
 from agent.net.traffic import Path, path_to
 from agent.net.wellknown import FLOWTABLE
 from runtime import log
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
@@ -48,6 +49,7 @@ class Flowtable:
             expected=(LookupError, NftError, OSError),
             resync=RESYNC,
             cooldown=COOLDOWN,
+            severity=Severity.WARNING,
         )
         self._watch = netlink.watch.follow(HostSubscription(self._loop.trigger, tables=(self._table,)))
         nodes.on_change(self._loop.trigger)

@@ -10,6 +10,7 @@ from agent.core.feature import Feature
 from agent.core.providers import BridgingProvider, IPAMPluginProvider
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.wellknown import BRIDGING_PORT
+from runtime.health import Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -34,6 +35,7 @@ class AntreaIPAM(Feature, IPAMPluginProvider):
             lambda: self.allocator.release_leaked(self._is_in_use),
             expected=(PoolError,),
             resync=LEAK_CHECK_INTERVAL,
+            severity=Severity.WARNING,
         )
 
     def _is_in_use(self, owner: Owner) -> bool:

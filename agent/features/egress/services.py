@@ -28,6 +28,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.informer import Part
 from client.resources import NODES
 from client.rest import RestClient
+from runtime.health import Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -74,6 +75,7 @@ class ExclusionReporter:
             expected=(ApiError, ConnectionFailed),
             at_start=False,
             cooldown=1,
+            severity=Severity.WARNING,
         )
 
     def start(self, supervisor: Supervisor) -> None:

@@ -31,6 +31,7 @@ from client.rest import RestClient
 from compat.deprecation import renamed_argument
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
 
@@ -165,7 +166,11 @@ class Reporter:
         ] = {}  # last patched resourceVersion; wait for the watch to deliver the next
         self._events: deque[tuple[Subject, dict[str, Any]]] = deque(maxlen=MOST_EVENTS)
         self._loop = ReconcileLoop(
-            "egress-status", self._write_all, expected=(ConnectionFailed,), log_level=log.V(1)
+            "egress-status",
+            self._write_all,
+            expected=(ConnectionFailed,),
+            log_level=log.V(1),
+            severity=Severity.WARNING,
         )
         egresses.on_change(self._loop.trigger)
 

@@ -18,6 +18,7 @@ from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODES
 from client.rest import RestClient
+from runtime.health import Severity
 from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop
 
@@ -66,7 +67,10 @@ class UnassignableIPReporter:
         self._reasons: Reasons | None = None  # None before the first review
         self._tried = -RETRY
         self._loop = ReconcileLoop(
-            "unassignable-egress-ips", self._annotate, expected=(ApiError, ConnectionFailed)
+            "unassignable-egress-ips",
+            self._annotate,
+            expected=(ApiError, ConnectionFailed),
+            severity=Severity.WARNING,
         )
 
     async def review(self, pooled: Mapping[IPAddress, Subnet | None], here: Collection[IPAddress]) -> None:

@@ -14,6 +14,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
 from client.resources import NODES
 from client.rest import RestClient
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited to 256 KiB
@@ -42,7 +43,9 @@ class UnsupportedMode:
             bridging = settings.config.enable_bridging_mode
             mode = "enableBridgingMode" if bridging else f"trafficEncapMode {settings.traffic_mode.value}"
             self._problem = f"an Egress has no effect with {mode}; change that setting, or delete the Egress"
-        self._loop = ReconcileLoop("egress", self._reconcile, expected=(ApiError, ConnectionFailed))
+        self._loop = ReconcileLoop(
+            "egress", self._reconcile, expected=(ApiError, ConnectionFailed), severity=Severity.WARNING
+        )
         for source in (egresses, pools):
             source.on_change(self._loop.trigger)
         groups.on_egress_groups(self._loop.trigger)

@@ -31,7 +31,7 @@ class ConnectionMarks:
         self._gateway = gateway
         self._report = report
         self._table = Table(TABLE)
-        self.loop = ReconcileLoop("eks", self._reconcile)
+        self.loop = ReconcileLoop("eks", self._reconcile, severity=None)
         watch.follow(HostSubscription(self.loop.trigger_now, tables=(self._table,)))
 
     async def _reconcile(self) -> float:

@@ -36,8 +36,12 @@ class FirewallController:
             asymmetric_ipv6=indirect and node.ipv6 and any(ip.version == 6 for ip in node.transport_ips),
             egress=node.egress,
         )
-        self._rules = ReconcileLoop("firewall", self._reconcile, backoff=Backoff(0.5, 10), cooldown=POLL / 2)
-        self._checks = ReconcileLoop("firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE)
+        self._rules = ReconcileLoop(
+            "firewall", self._reconcile, backoff=Backoff(0.5, 10), cooldown=POLL / 2, severity=None
+        )
+        self._checks = ReconcileLoop(
+            "firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE, severity=None
+        )
         self._peers: list[NodeFacts] | None = None
         self._reported = False
         self._tracking = False  # the result of the last check

@@ -30,7 +30,7 @@ class HostPorts:
         self._calls: dict[str, portmap.Call | None] = {}  # by container ID
         self._repeated: set[portmap.Call] = set()
         self._failed = False
-        self.loop = ReconcileLoop("host-ports", self._reconcile, backoff=Backoff(POLL, 60))
+        self.loop = ReconcileLoop("host-ports", self._reconcile, backoff=Backoff(POLL, 60), severity=None)
 
     async def _reconcile(self) -> float:
         pods = {each.container_id: "/".join(each.key) for each in self._interfaces}

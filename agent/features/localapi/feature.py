@@ -7,7 +7,7 @@ from typing import Any
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
-from agent.core.providers import HoldProvider, PathMTUProvider, SupportBundleProvider
+from agent.core.providers import PathMTUProvider, SupportBundleProvider
 from agent.datapath.node_ovs_info import port_uuid, transport_info
 from agent.features.localapi.bundles import support_bundles
 from agent.features.localapi.info import AgentInfo, InfoWriter, Sources
@@ -19,6 +19,7 @@ from agent.features.localapi.tracedpeers import PeerFinder
 from apis.antrea.sourcenat import SourceNAT
 from apiserver.diagnostics.endpoint import SupportBundleEndpoint
 from apiserver.diagnostics.paths import register_diagnostics
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
@@ -86,6 +87,9 @@ class LocalAPI(Feature, SupportBundleProvider):
             lambda ipr: transport_info(ipr, node.transport_ips, node.gateway_name)
         )
 
+    def findings(self) -> list[Finding]:
+        return self._info.findings()
+
     def start(self, supervisor: Supervisor) -> None:
         if self.agent.node.external:  # it reports in the status of its ExternalNode
             return
@@ -97,8 +101,8 @@ class LocalAPI(Feature, SupportBundleProvider):
         )
         path = packet_path(self.agent.settings, node)
         agent = self.agent
-        mtu, local, holds = agent.find(PathMTUProvider), agent.local_addresses, agent.find(HoldProvider)
+        mtu, local = agent.find(PathMTUProvider), agent.local_addresses
         writer = InfoWriter(
-            agent.kube, self._info, node.name, lambda: agent.api.certificate, nat, path, mtu, local, holds
+            agent.kube, self._info, node.name, lambda: agent.api.certificate, nat, path, mtu, local
         )
         supervisor.start("agent-info", writer.run)

@@ -11,15 +11,17 @@ import msgspec
 
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
-from agent.core.providers import HoldProvider, PathMTUProvider
+from agent.core.providers import PathMTUProvider
 from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
-from apis.antrea import heldpods, packetpath, pathmtu, sourcenat
+from apis.antrea import packetpath, pathmtu, sourcenat
 from apis.antrea.agentinfos import AgentCondition
+from apis.antrea.health import of_conditions
+from client import healthreport
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
 from client.rest import RestClient
-from runtime import version
+from runtime import health, version
 from runtime.clustersize import period_factor
 
 PERIOD = 60.0  # seconds between heartbeats
@@ -87,8 +89,22 @@ class AgentInfo:
         return document
 
     def conditions(self) -> list[dict[str, str]]:
-        s = self._sources
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        by_type = self._checked()
+        if by_type[AgentCondition.HEALTHY]["status"] == "True":  # it covers the failures without a condition
+            covered = {each.component for each in of_conditions(by_type.values())}
+            others = (each for each in healthreport.current() if each.component not in covered)
+            by_type[AgentCondition.HEALTHY] |= healthreport.healthy(others)
+        return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
+
+    def findings(self) -> list[health.Finding]:
+        """Return a finding for each condition that is not true."""
+        return [
+            health.Finding(each.component, each.cause) for each in of_conditions(self._checked().values())
+        ]
+
+    def _checked(self) -> dict[str, dict[str, str]]:
+        s = self._sources
         states: dict[str, object] = {
             AgentCondition.HEALTHY: True,
             AgentCondition.CONTROLLER: s.policies.connected,
@@ -96,8 +112,7 @@ class AgentInfo:
             AgentCondition.OPENFLOW: s.openflow_connected(),
         }
         by_type = {name: {"type": name, "status": str(bool(up))} for name, up in states.items()}
-        by_type |= {each["type"]: each for each in (condition() for condition in s.conditions) if each}
-        return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
+        return by_type | {each["type"]: each for each in (condition() for condition in s.conditions) if each}
 
     def fingerprint(self, nodes: int = 1) -> str:
         """Return a string for change detection, which ignores heartbeat times and flow counts.
@@ -128,13 +143,11 @@ class InfoWriter:
         path: packetpath.PacketPath | None = None,
         mtu: PathMTUProvider | None = None,
         local: LocalAddresses | None = None,
-        holds: HoldProvider | None = None,
     ) -> None:
         self._client = client
         self._info = info
         self._node = node
         self._nat, self._path, self._mtu, self._local = nat, path, mtu, local
-        self._holds = holds
         self._ca = ca  # PEM of the local API's certificate
 
     async def run(self) -> None:
@@ -152,9 +165,8 @@ class InfoWriter:
             )
         if self._mtu is not None:
             values[pathmtu.ANNOTATION] = self._mtu.mtu_report()
-        if self._holds is not None:
-            values[heldpods.ANNOTATION] = self._holds.hold_report()
-        return {key: msgspec.json.encode(value).decode() for key, value in values.items()}
+        encoded = {key: msgspec.json.encode(value).decode() for key, value in values.items()}
+        return encoded | healthreport.annotation(healthreport.current())
 
     def _fingerprint(self) -> str:
         return self._info.fingerprint(self._client.cluster_size()) + repr(self._annotations())

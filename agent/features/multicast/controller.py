@@ -25,6 +25,7 @@ from agent.features.multicast.members import Members, Membership
 from agent.features.multicast.querier import Querier
 from agent.features.multicast.statistics import Statistics
 from runtime import log
+from runtime.health import Severity
 from runtime.pace import paced
 from runtime.quota import QuotaExceeded
 from runtime.tasks import Supervisor
@@ -54,7 +55,9 @@ class MulticastController:
         self._peer_loop = ReconcileLoop(
             "multicast-peers", self._sync_peers, resync=peers.REFRESH, cooldown=0.2, at_start=False
         )
-        self._save_loop = ReconcileLoop("multicast-state", self._save, expected=(OSError,), cooldown=0.2)
+        self._save_loop = ReconcileLoop(
+            "multicast-state", self._save, expected=(OSError,), cooldown=0.2, severity=Severity.WARNING
+        )
         self._programmer.set_flows("multicast", list(self._flows.static()))
         agent.nodes.on_change(self._peer_loop.trigger)
         SHARED_RESOURCES.track("multicast_memberships", self._members.quota.usage)

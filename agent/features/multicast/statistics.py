@@ -17,6 +17,7 @@ from apis.controlplane.summaries import MULTICAST_PERIOD
 from client.errors import ApiError, ConnectionFailed
 from client.resources import NODE_STATS_SUMMARIES
 from runtime import log
+from runtime.health import Severity
 from runtime.pace import paced
 from runtime.workqueue import ReconcileLoop
 
@@ -33,6 +34,7 @@ class Statistics:
             resync=MULTICAST_PERIOD,
             debounce=1.0,
             log_level=log.V(1),
+            severity=Severity.WARNING,
         )
         agent.policies.on_state(self.reports.trigger_now)
 

@@ -13,6 +13,7 @@ from apis.multicluster import details, names
 from client.errors import ApiError, ConnectionFailed
 from client.resources import GATEWAYS
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 REFRESH = 30.0  # seconds; each report is an event for every agent of the cluster
@@ -26,6 +27,7 @@ class Reporter:
             expected=(ApiError, ConnectionFailed),
             backoff=Backoff(0.2, 5),
             cooldown=0.2,
+            severity=Severity.WARNING,
         )
         self._agent = agent
         self._path = GATEWAYS.path(agent.node.name, namespace)

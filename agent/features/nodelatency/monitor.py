@@ -18,6 +18,7 @@ from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import NODE_LATENCY_MONITORS, NODE_LATENCY_STATS
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
@@ -46,6 +47,7 @@ class Monitor:
             expected=(ApiError, ConnectionFailed),
             backoff=Backoff(initial=1, maximum=30),
             at_start=False,
+            severity=Severity.WARNING,
         )
 
     def start(self, supervisor: Supervisor) -> None:

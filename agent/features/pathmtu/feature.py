@@ -6,7 +6,7 @@ import asyncio
 import fcntl
 import socket
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from agent.core.context import Agent
@@ -17,9 +17,12 @@ from agent.core.probing.mtu import MTUMeter
 from agent.core.probing.peers import peer_addresses, sample
 from agent.core.providers import PathMTUProvider
 from agent.net.model import IPAddress, PodInterface
+from apis.antrea.health import PATH_MTU
 from apis.antrea.pathmtu import NodePath, Report
 from runtime import version
+from runtime.health import Finding
 from runtime.tasks import Supervisor
+from runtime.text import abbreviate
 from runtime.workqueue import ReconcileLoop
 
 INTERVAL = 60.0  # seconds
@@ -53,6 +56,20 @@ class PathMTU(Feature, PathMTUProvider):
             return Report(version.FULL)
         paths = tuple(NodePath(name, ip.version, mtu) for (name, ip), mtu in self._meter.results.items())
         return Report(version.FULL, self.agent.node.mtu, paths, self._oversized)
+
+    def findings(self) -> Iterator[Finding]:
+        pod_mtu = self.agent.node.mtu
+        remedy = "Run antctl status for the defaultMTU that suits all paths."
+        if narrow := sorted(
+            {name for (name, _), mtu in self._meter.results.items() if mtu and mtu < pod_mtu}
+        ):
+            cause = f"The Pod MTU is {pod_mtu}, but packets of that size to {abbreviate(narrow)} are lost."
+            yield Finding(PATH_MTU, cause, remedy, nodes=tuple(narrow))
+        if self._oversized:
+            cause = (
+                f"The Pod MTU is {pod_mtu}, but these Pods have a larger one: {abbreviate(self._oversized)}."
+            )
+            yield Finding(PATH_MTU, cause, "Recreate the Pods.")
 
     async def _choose_peers(self) -> None:
         own, nodes = self.agent.node, dict(self.agent.nodes.known or {})

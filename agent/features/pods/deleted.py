@@ -111,7 +111,7 @@ class DeletedPods:
         if missing := [each for each in self._adopted if each.pod_uid not in uids]:
             # The watch's first list can come from an outdated cache.
             if (pods := await list_local_pods(self._agent.kube, self._agent.node.name)) is None:
-                raise Retry
+                raise Retry(cause="this Node's Pods cannot be listed")
             known = {(pod.namespace, pod.name): pod for pod in pods}
             for each in missing:
                 if gone(each, known.get(each.key)) and self._agent.interfaces.get(each.name) == each:

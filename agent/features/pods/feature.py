@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 
 from agent.core.cni.attach import PodAttacher
@@ -20,16 +21,16 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.policies import isolation
 from agent.core.policies.readiness import Readiness
-from agent.core.providers import BridgingProvider, CNIProvider, HoldProvider, IPAMPluginProvider
+from agent.core.providers import BridgingProvider, CNIProvider, IPAMPluginProvider
 from agent.features.pods.claims import PodClaims
 from agent.features.pods.deleted import DeletedPods
-from agent.features.pods.hold_report import HoldCollector, summarize
+from agent.features.pods.hold_report import HoldCollector, hold_findings
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
-from apis.antrea import heldpods
 from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Finding
 from runtime.pool_metrics import PoolCollector
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
@@ -55,7 +56,7 @@ class BeforeTraffic:
         return readiness
 
 
-class Pods(Feature, CNIProvider, HoldProvider):
+class Pods(Feature, CNIProvider):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         value, node = agent.settings.config, agent.node
@@ -103,8 +104,8 @@ class Pods(Feature, CNIProvider, HoldProvider):
         self._server.node_problem = self._node_problem
         agent.conditions.append(self._health)
 
-    def hold_report(self) -> heldpods.Report:
-        return summarize(self._claims.held)
+    def findings(self) -> Iterable[Finding]:
+        return hold_findings(self._claims.held)
 
     def _node_problem(self) -> str | None:
         return self.agent.own_node.problem if self.agent.own_node else None

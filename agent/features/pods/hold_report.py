@@ -1,16 +1,19 @@
-"""Report this Node's held Pods to antctl and Prometheus."""
+"""Report this Node's held Pods as health findings and as a metric."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence, Sized
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from agent.features.pods.claims import HeldPod
-from apis.antrea.heldpods import MAX_NODES, MAX_PODS, Cause, Report
-from runtime import metrics, version
+from apis.antrea.health import HELD_PODS
+from runtime import metrics
+from runtime.health import Finding
+from runtime.text import abbreviate
 
+_PAGE = "docs/operations/new-pods.md"
 _HELD = metrics.define(
     "gauge",
     "antrea_agent_held_pods",
@@ -18,18 +21,27 @@ _HELD = metrics.define(
 )
 
 
-def summarize(held: Sequence[HeldPod]) -> Report:
-    # In a large outage, most Pods wait for the same Nodes, so each set of Nodes is visited once.
-    by_nodes: dict[frozenset[str], list[str]] = {}
-    for each in held:
-        nodes = frozenset(hold.node for hold in each.holds or ()) if each.claim.version else frozenset({""})
-        by_nodes.setdefault(nodes, []).append(f"{each.claim.namespace}/{each.claim.name}")
-    late = sorted(frozenset[str]().union(*by_nodes))
-    causes = []
-    for node in late[:MAX_NODES]:
-        pods = sorted(pod for nodes, some in by_nodes.items() if node in nodes for pod in some)
-        causes.append(Cause(node, len(pods), tuple(pods[:MAX_PODS])))
-    return Report(version.FULL, len(held), tuple(causes), len(late) - len(causes))
+def hold_findings(held: Sequence[HeldPod]) -> Iterator[Finding]:
+    if announced := [each for each in held if each.claim.version]:
+        late = sorted({hold.node for each in announced for hold in each.holds or ()})
+        yield Finding(
+            HELD_PODS,
+            f"The agent on {abbreviate(late)} has not confirmed the addresses of these Pods, so some of "
+            f"their connections with it are held: {_names(announced)}.",
+            f"Start or repair that Node's agent, or delete the Node if it is gone for good ({_PAGE}).",
+            nodes=tuple(late),
+        )
+    if unannounced := [each for each in held if not each.claim.version]:
+        yield Finding(
+            HELD_PODS,
+            "It could not announce the addresses of these Pods, so some of their connections are held: "
+            f"{_names(unannounced)}.",
+            f"Let the ServiceAccount antrea-agent patch pods/status, and check the agent's log ({_PAGE}).",
+        )
+
+
+def _names(held: Iterable[HeldPod]) -> str:
+    return abbreviate(sorted(f"{each.claim.namespace}/{each.claim.name}" for each in held))
 
 
 class HoldCollector(Collector):

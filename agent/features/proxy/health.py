@@ -23,6 +23,7 @@ from apiserver.listener import HttpListener, Limits
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop, Retry
 
 logger = log.get(__name__)
@@ -82,7 +83,9 @@ class HealthServers:
         self._ports: dict[int, dict[PortKey, frozenset[IPAddress]]] = {}  # the endpoints here, by health port
         self._port_of: dict[PortKey, int] = {}
         self._refused: set[int] = set()  # ports that could not be opened
-        self._loop = ReconcileLoop("service-health-ports", self._listen, backoff=Backoff(1, 30))
+        self._loop = ReconcileLoop(
+            "service-health-ports", self._listen, backoff=Backoff(1, 30), severity=Severity.WARNING
+        )
 
     def put(self, key: PortKey, port: BalancedPort | None) -> None:
         """Update a Service port's health check port and local endpoints. None deletes it."""
@@ -119,7 +122,7 @@ class HealthServers:
                     logger.warning("Failed to open a Service health check port: %s", error)
         self._refused = desired - open_ports
         if self._refused:
-            raise Retry
+            raise Retry(cause=f"these health check ports cannot be opened: {sorted(self._refused)}")
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:
         ip, port = _local_address(request)

@@ -157,7 +157,7 @@ class HostServices:
         async with self._one_at_a_time:
             await self._look()
             if not self._complete:
-                raise Retry
+                raise Retry(cause=" ".join(sorted(self._problems)))
 
     async def _repair_table(self) -> float:
         self._table_loop.cooldown = 0

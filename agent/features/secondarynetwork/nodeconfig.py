@@ -82,7 +82,9 @@ class BridgeController:
         self._config = UNCONFIGURED
         self._known = asyncio.Event()
         self._lock = asyncio.Lock()
-        self._loop = ReconcileLoop("secondary-bridge", self._reconcile, expected=BRIDGE_ERRORS, resync=RESYNC)
+        self._loop = ReconcileLoop(
+            "secondary-bridge", self._reconcile, expected=BRIDGE_ERRORS, resync=RESYNC, severity=None
+        )
         self._bridge.subscription.on_change = self._loop.trigger
         self._status = {"status": "Unknown", "reason": "Starting"}
         agent.conditions.append(lambda: {"type": AgentCondition.SECONDARY_BRIDGE, **self._status})

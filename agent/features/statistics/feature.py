@@ -27,6 +27,7 @@ from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.clustersize import period_factor
+from runtime.health import Severity
 from runtime.pace import paced
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
@@ -60,6 +61,7 @@ class PolicyStatistics(Feature):
             resync=PERIOD,
             cooldown=min(PERIOD, retired_counters.DELAY),
             log_level=log.V(1),
+            severity=Severity.WARNING,
         )
         self.api_handlers = {"/networkpolicystats": self._answer}
 

@@ -10,16 +10,23 @@ import msgspec
 
 from antctl.checks import encryption
 from antctl.checks.results import Unclear
-from antctl.health import holds
+from antctl.health import conditions
 from antctl.health.conditions import ENCRYPTED as ENCRYPTED
 from antctl.health.conditions import ailment as ailment
 from antctl.health.conditions import heartbeat as heartbeat
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
 from antctl.ui.widgets.parts import address
+from apis.antrea import health
 from apis.kubernetes.services import SliceEndpoint
 
 Document = dict[str, Any]
+
+_FAILURES = {
+    health.CONNECTIVITY: "Loses packets",
+    health.HELD_PODS: "Holds Pods",
+    health.PATH_MTU: "Wrong MTU",
+}
 
 
 class Finding(NamedTuple):
@@ -53,12 +60,12 @@ def is_ready(endpoint: Document) -> bool:
 
 def findings(cluster: Cluster) -> Iterator[Finding]:
     yield from _of_controllers(cluster)
-    for name, info in agents(cluster).items():
-        if why := ailment(info.get("agentConditions") or []):
-            yield Finding("bad", "Unhealthy", f"Agent of {name}", why)
-    if held := holds.judge(cluster.agents.values()):
-        for problem in held.problems:
-            yield Finding("bad", "Holds Pods", problem.subject, f"{problem.reason}. {problem.remedy}")
+    every = agents(cluster)
+    running = {name for name, info in every.items() if not conditions.silence(conditions.conditions_of(info))}
+    for name, info in every.items():
+        for each in conditions.findings(info, running):
+            if each.component != "encryption":  # see below, where Nodes are compared
+                yield _of_daemon(f"Agent of {name}", each)
     infos = [
         each for each in cluster.agents.values() if each.get("nodeRef", {}).get("kind") != "ExternalNode"
     ]
@@ -80,14 +87,21 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
             )
 
 
+def _of_daemon(who: str, found: health.Finding) -> Finding:
+    why = f"{found.cause} {found.remedy}".rstrip()
+    if found.severity == "warning":
+        return Finding("warn", "Warning", who, why)
+    return Finding("bad", _FAILURES.get(found.component, "Unhealthy"), who, why)
+
+
 def _of_controllers(cluster: Cluster) -> Iterator[Finding]:
     if cluster.controller_outage:
         yield Finding("bad", "Unreachable", "Controller", "The Kubernetes API gets no answer from it.")
     if not cluster.controllers.objects and not cluster.controllers.forbidden:
         yield Finding("bad", "Missing", "Controller", "None has ever reported. Is Antrea installed here?")
     for info in cluster.controllers.values():
-        if why := ailment(info.get("controllerConditions") or []):
-            yield Finding("bad", "Unhealthy", "Controller", why)
+        for found in conditions.findings(info):
+            yield _of_daemon(f"Controller {found.replica}".rstrip(), found)
     for each in replicas(cluster):
         if not is_ready(each):
             yield Finding("warn", "Not ready", f"Controller {replica_name(each)}", "Its Pod is not ready.")

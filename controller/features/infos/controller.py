@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from apiserver.stores import Stores
+from client import healthreport
 from client.overwrite import keep_updated, overwrite
 from client.resources import CONTROLLER_INFOS
 from client.rest import RestClient
@@ -39,8 +40,9 @@ class ControllerInfo:
     def document(self) -> dict[str, Any]:
         """The object without kind and apiVersion, fields in upstream's order."""
         environment = self._environment
+        findings = healthreport.current()
         document: dict[str, Any] = {
-            "metadata": {"name": NAME},
+            "metadata": {"name": NAME, "annotations": healthreport.annotation(findings)},
             "version": FULL,
             "podRef": {},
             "nodeRef": {},
@@ -62,7 +64,11 @@ class ControllerInfo:
         document["networkPolicyControllerInfo"] = {key: value for key, value in numbers.items() if value}
         if agents := self._agents():
             document["connectedAgentNum"] = agents
-        condition = {"type": "ControllerHealthy", "status": "True", "lastHeartbeatTime": now_text()}
+        condition = {
+            "type": "ControllerHealthy",
+            **healthreport.healthy(findings),
+            "lastHeartbeatTime": now_text(),
+        }
         if missing := self._missing():
             condition |= {"status": "False", "reason": "APIServiceMissing", "message": missing}
         document["controllerConditions"] = [condition]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from apiserver.server import ApiServer
 from client.leaderelection.leader_tasks import Work
@@ -15,6 +15,7 @@ from controller.features.infos.agents import AgentInfos
 from controller.features.infos.bundles import support_bundles
 from controller.features.infos.controller import ControllerInfo, InfoWriter
 from controller.features.infos.paths import FeatureGatesPath
+from runtime.health import Finding
 
 
 class Infos(Feature):
@@ -44,6 +45,10 @@ class Infos(Feature):
         for endpoint in system.endpoints(self._info, gates, bundles):
             server.register(endpoint)
         server.path("/featuregates", gates.serve)
+
+    def findings(self) -> Iterator[Finding]:
+        if missing := self.controller.publisher.missing:
+            yield Finding("api-services", missing)
 
     def leader_tasks(self) -> Mapping[str, Work]:
         return {

@@ -19,6 +19,7 @@ from client.rest import RestClient
 from controller.features.installation.namespaces import namespace_metadata
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
@@ -55,6 +56,7 @@ class OrphanCollector:
             self._reconcile,
             expected=(ApiError, ConnectionFailed),
             backoff=Backoff(POLL_SECONDS, POLL_SECONDS),
+            severity=Severity.WARNING,
         )
         self._unavailable.on_change(self._loop.trigger)
 

@@ -120,7 +120,7 @@ class ServiceImporter:
         }
         await store.set_status(imported, status)
         if problem:
-            raise Retry
+            raise Retry(cause=problem)
 
     async def _write_service(self, subject: Subject, merged: MergedService) -> tuple[Document | None, str]:
         """Return the derived Service if it exists, and the reason if it could not be written."""

@@ -14,6 +14,7 @@ from agent.features.egress.handover.protocol import COPY_INTERVAL, Binding
 from agent.features.egress.memberlist.messages import UNREADABLE
 from runtime import log
 from runtime.files import replace_file
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
@@ -38,7 +39,12 @@ class Copies:
         self._path = path
         self._copies = self._load()
         self._writer = ReconcileLoop(
-            "egress-copies", self.save, expected=(OSError,), cooldown=COPY_INTERVAL, at_start=False
+            "egress-copies",
+            self.save,
+            expected=(OSError,),
+            cooldown=COPY_INTERVAL,
+            at_start=False,
+            severity=Severity.WARNING,
         )
 
     def put(self, ip: bytes, bindings: Sequence[Binding]) -> None:

@@ -20,6 +20,7 @@ from agent.host.netlink import Netlink
 from agent.net.model import IPAddress, NodeConfig
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Severity
 from runtime.workqueue import ReconcileLoop, Retry
 
 logger = log.get(__name__)
@@ -64,6 +65,7 @@ class HostAddresses:
             backoff=Backoff(0.5, RESYNC),
             resync=RESYNC,
             cooldown=PACE,
+            severity=Severity.WARNING,
         )
         self._watch = netlink.watch.follow(HostSubscription(self._loop.trigger_now, addresses=True))
         self._announcer = Announcer(netlink, node.transport_ips)
@@ -140,7 +142,7 @@ class HostAddresses:
             if self._lent:  # a lease must not expire during the back-off either
                 self._loop.trigger_after(PACE + renew_in)
         if self._problems:
-            raise Retry
+            raise Retry(cause="; ".join(self._problems))
 
     async def _bring_about(self, announce: Collection[IPAddress] = ()) -> Outcome:
         wanted, services, lent = self._wanted, self._services, self._lent

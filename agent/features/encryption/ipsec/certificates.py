@@ -63,7 +63,7 @@ class Certificates(Collector):
         self._kube, self._namespace, self._node, self._directory = kube, namespace, node, directory
         self._changed, self._clock = changed, clock
         self._published = Informer("ConfigMap", _authorities)
-        self._loop = ReconcileLoop("ipsec-certificate", self._reconcile)
+        self._loop = ReconcileLoop("ipsec-certificate", self._reconcile, severity=None)
         self._published.on_change(self._loop.trigger_now)
         self.current: Credentials | None = None
         self.problem: Problem | None = None

@@ -27,6 +27,7 @@ from agent.features.flowexport.http import OFPORT
 from agent.net.model import PodInterface
 from client.informer import Informer
 from runtime import log
+from runtime.health import Severity
 from runtime.pace import paced
 from runtime.workqueue import ReconcileLoop
 
@@ -72,7 +73,9 @@ class Mirror:
         self._interfaces = interfaces
         self._mirrored: set[tuple[PodInterface, str]] = set()
         self._unsent = False  # whether their flows still need a commit
-        self._loop = ReconcileLoop("http-mirror", self._reconcile, expected=(ProgrammerError,))
+        self._loop = ReconcileLoop(
+            "http-mirror", self._reconcile, expected=(ProgrammerError,), severity=Severity.WARNING
+        )
         self.pods.on_change(self._loop.trigger)
         self.namespaces.on_change(self._loop.trigger)
         interfaces.subscribe(lambda _: self._loop.trigger())
