@@ -46,13 +46,17 @@ class KeyPair(msgspec.Struct, frozen=True):
             return "RSA"
         return "ECDSA" if isinstance(key, ec.EllipticCurvePublicKey) else None
 
+    def is_premature(self, now: datetime | None = None) -> bool:
+        """Whether it is not valid yet, because its issuer's clock was ahead. Raises ValueError."""
+        return (now or datetime.now(UTC)) < self.leaf.not_valid_before_utc
+
     def needs_renewal(self, now: datetime | None = None) -> bool:
-        """Whether less than 90 days are left. A certificate that cannot be read needs renewal too."""
+        """Whether it has less than 90 days left, is not valid yet, or cannot be read."""
         try:
             ends = self.leaf.not_valid_after_utc
         except (ValueError, IndexError):
             return True
-        return (now or datetime.now(UTC)) > ends - RENEW_BEFORE
+        return (now or datetime.now(UTC)) > ends - RENEW_BEFORE or self.is_premature(now)
 
 
 def write_private(path: Path, data: bytes) -> None:

@@ -1,9 +1,9 @@
 """Obtain and rotate the serving certificate.
 
 By default it is self-signed for ``antrea.<namespace>.svc`` and shared across restarts and replicas through
-the Secret ``antrea-controller-tls``. It is replaced when less than 90 days remain, and on SIGHUP. Otherwise
-the administrator mounts ``tls.crt``, ``tls.key`` and ``ca.crt`` (Antrea v2.7, "serving certificate"), which
-are reloaded when they change.
+the Secret ``antrea-controller-tls``. It is replaced when less than 90 days remain, when it is not valid yet,
+and on SIGHUP. Otherwise the administrator mounts ``tls.crt``, ``tls.key`` and ``ca.crt`` (Antrea v2.7,
+"serving certificate"), which are reloaded when they change.
 
 A new certificate is served only after both the old and new CAs have been published everywhere for a few
 seconds (rotation.py).
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
 
@@ -30,8 +30,9 @@ from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.resources import SECRETS
 from client.rest import RestClient
-from runtime import log, metrics
+from runtime import health, log, metrics
 from runtime.backoff import Backoff
+from runtime.clock import stamp
 from runtime.errors import ConfigurationError
 from runtime.loopclock import loop_time
 from runtime.tasks import Supervisor
@@ -46,6 +47,7 @@ _EXPIRATION = metrics.gauge(
 )
 
 CHECK_SECONDS = 600.0
+CLOCK_SECONDS = 10.0  # between checks whether a change of the clock has made the certificate invalid
 ATTEMPTS = 5  # to load or create the Secret despite write conflicts
 RECHECK_SECONDS = 1.0  # while a new certificate waits to be served
 FILES_SECONDS = 2.0  # polling interval for mounted files
@@ -177,7 +179,21 @@ class Certificates:
 
     async def run(self) -> None:
         """Renew the certificate until cancelled."""
-        await self._loop.run()
+        with health.reporting(self._findings):
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(self._loop.run())
+                while True:
+                    await asyncio.sleep(CLOCK_SECONDS)
+                    if self._serving.pair.needs_renewal():
+                        self._loop.trigger()
+
+    def _findings(self) -> Iterator[health.Finding]:
+        pair = self._serving.pair
+        if pair.is_premature() or self._serving.remaining() <= timedelta():
+            begin, end = map(stamp, (pair.leaf.not_valid_before_utc, pair.leaf.not_valid_after_utc))
+            cause = f"Clients reject the serving certificate, which is valid only from {begin} to {end}."
+            remedy = "Check the clock of its Node. With selfSignedCert: false, provide a valid certificate."
+            yield health.Finding("serving-certificate", cause, remedy)
 
     async def _reconcile(self) -> float:
         try:
@@ -297,7 +313,7 @@ class Certificates:
                 loaded = await self._secret.load()
                 stock = loaded.stock
                 if stock is not None and usable(stock.current.pair, self._namespace, self._profile):
-                    if stock.next is not None and not usable(stock.next.pair, self._namespace, self._profile):
+                    if stock.next is not None and not self._can_follow(stock.next.pair):
                         stock = stock.abandoned()
                     return stock, loaded
                 if mine is None or not usable(mine.current.pair, self._namespace, self._profile):
@@ -309,6 +325,9 @@ class Certificates:
                 pass
             # Reload the saved Secret to get its resourceVersion.
         raise Conflict
+
+    def _can_follow(self, pair: KeyPair) -> bool:
+        return usable(pair, self._namespace, self._profile) and not pair.is_premature()
 
     async def _made(self) -> RotationState:
         return RotationState(await asyncio.to_thread(make, self._namespace, self._key_type, self._profile))

@@ -135,7 +135,7 @@ def test_certificates_are_renewed_with_90_days_left(days: int, due: bool) -> Non
     pair = issue(create_authority("ca"), "x", names=["a.b"], lifetime=timedelta(days=days))
     assert pair.needs_renewal() is due
     assert KeyPair(b"nonsense", b"").needs_renewal()
-    assert not pair.needs_renewal(datetime.now(UTC) - timedelta(days=400))
+    assert pair.needs_renewal(datetime.now(UTC) - timedelta(hours=2)), "it is not valid yet"
 
 
 class Recorder:

@@ -17,6 +17,7 @@ from client.errors import ApiError, ConnectionFailed
 from client.reflector import Reflector
 from client.rest import RestClient
 from client.watch import WatchFrame
+from runtime import health
 from runtime.loopclock import loop_time
 from tests.client.kubernetes_api import ScriptedApi, nested, serving, thing
 from tests.support.virtualtime import sleep_until
@@ -325,3 +326,34 @@ async def test_large_cluster_polls_a_missing_resource_less_often(
             await Reflector(client, "/api/v1/things", State(), optional=True).run()
     delays = [later - earlier for earlier, later in itertools.pairwise(attempts)]
     assert delays == pytest.approx([min(limit, 0.1 * 2**n) for n in range(20)])
+
+
+@pytest.mark.parametrize(
+    ("status", "severity", "remedy"),
+    [(403, "failure", "roles"), (404, "warning", "CRDs"), (500, "failure", "kube-apiserver")],
+)
+async def test_a_lasting_failure_is_a_finding_until_a_watch_opens(
+    status: int, severity: str, remedy: str
+) -> None:
+    api = ScriptedApi()
+    api.list_failures = [status] * 1000
+    async with following(api):
+        await sleep_until(health.LASTING - 1)
+        assert health.findings() == []
+        await sleep_until(health.LASTING + 5)
+        [finding] = health.findings()
+        assert "/api/v1/things" in finding.cause
+        assert finding.severity == severity
+        assert remedy in finding.remedy
+        api.list_failures.clear()
+        api.watch_scripts.put_nowait([100.0])  # no event arrives
+        await sleep_until(health.LASTING + 20)
+        assert health.findings() == []
+
+
+async def test_an_optional_resource_that_is_not_installed_is_no_finding() -> None:
+    api = ScriptedApi()
+    api.list_failures = [404] * 1000
+    async with following(api, optional=True):
+        await sleep_until(3 * health.LASTING)
+        assert health.findings() == []

@@ -10,8 +10,10 @@ in the Node's AntreaAgentInfo.
 from __future__ import annotations
 
 import asyncio
+import functools
 import secrets
 import ssl
+import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -32,6 +34,8 @@ from runtime.tls import KeyType
 
 logger = log.get(__name__)
 
+CLOCK_SECONDS = 30.0
+SERVED_SECONDS = 270 * 86400  # a certificate is valid for a year
 ALWAYS_ALLOWED = ("/healthz", "/livez", "/readyz")
 # Enough for kubelet, Prometheus and a few users, while bounding memory use.
 LIMITS = Limits(connections=512, connections_per_peer=128, handshakes=128, handshakes_per_peer=32)
@@ -72,9 +76,10 @@ class LocalServer:
         self._token = secrets.token_urlsafe(32)
         self._apply_tls = apply_tls
         kept = token_file.with_name("self-signed-rsa.pem" if key_type == "RSA" else "self-signed.pem")
-        self._pair = asyncio.get_running_loop().run_in_executor(
-            None, certificate.load_or_generate, kept, key_type
-        )
+        self._load = functools.partial(certificate.load_or_generate, kept, key_type)
+        self._loaded_at = time.time()
+        self._pair = asyncio.get_running_loop().run_in_executor(None, self._load)
+        self._tls: ServingTLS
         self.api = ApiServer(
             title="Antrea agent",
             version=version.document(),
@@ -88,7 +93,7 @@ class LocalServer:
     @property
     def certificate(self) -> bytes:
         """The PEM certificate that clients must trust. Available after ``listen``."""
-        return self._pair.result().certificate
+        return self._tls.pair.certificate
 
     def offer(self, answers: Mapping[str, Handler]) -> None:
         """Register handlers by path."""
@@ -103,12 +108,22 @@ class LocalServer:
         """Open the socket (IPv4 and IPv6 if no address is given) and write the token file. Raises
         ConfigurationError if the address is in use.
         """
-        tls = ServingTLS(await self._pair).context
+        self._tls = ServingTLS(await self._pair)
+        tls = self._tls.context
         self._apply_tls(tls)
         bound = await self._listener.listen(address, port, tls=tls)
         write_for_local_clients(self._token_file, self._token.encode())
         logger.info("The local API listens on %s port %d", *bound)
         return bound
+
+    async def renew_certificate(self) -> None:
+        """Replace the certificate when it gets old or the clock is set back, until cancelled."""
+        while True:
+            await asyncio.sleep(CLOCK_SECONDS)
+            if not -CLOCK_SECONDS < time.time() - self._loaded_at < SERVED_SECONDS:
+                pair = await asyncio.to_thread(self._load)
+                self._tls.reload(pair)
+                self._loaded_at = time.time()
 
     async def close(self) -> None:
         await self._listener.close(grace=1.0)

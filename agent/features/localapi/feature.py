@@ -91,6 +91,7 @@ class LocalAPI(Feature, SupportBundleProvider):
         return self._info.findings()
 
     def start(self, supervisor: Supervisor) -> None:
+        supervisor.start("api-certificate", self.agent.api.renew_certificate)
         if self.agent.node.external:  # it reports in the status of its ExternalNode
             return
         node = self.agent.node

@@ -169,7 +169,7 @@ class InfoWriter:
         return encoded | healthreport.annotation(healthreport.current())
 
     def _fingerprint(self) -> str:
-        return self._info.fingerprint(self._client.cluster_size()) + repr(self._annotations())
+        return self._info.fingerprint(self._client.cluster_size()) + repr((self._annotations(), self._ca()))
 
     async def _write(self) -> None:
         document = {

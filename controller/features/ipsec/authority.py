@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 import msgspec
 from cryptography import x509
@@ -12,6 +12,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
+from apis.ipsec import AUTHORITY
 from controller.features.ipsec.requests import Request
 
 LIFETIME = timedelta(days=365)
@@ -44,6 +45,15 @@ class Authority(msgspec.Struct, frozen=True):
     @property
     def pem(self) -> str:
         return self.certificate.public_bytes(serialization.Encoding.PEM).decode()
+
+    @property
+    def is_generated(self) -> bool:
+        """Whether it has the name that the controller gives to a CA."""
+        return self.certificate.subject.rfc4514_string().startswith(f"CN={AUTHORITY}@")
+
+    @property
+    def is_premature(self) -> bool:
+        return datetime.now(UTC) < self.certificate.not_valid_before_utc
 
     def sign(self, request: Request, now: datetime, seconds: int | None = None) -> bytes:
         """Issue a PEM certificate valid for a year at most, limited by ``seconds`` and the CA's expiry.

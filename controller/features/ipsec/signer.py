@@ -20,11 +20,13 @@ from controller.config.ipsec import IPsecCSRSigner
 from controller.features.ipsec import requests
 from controller.features.ipsec.authority import AUTHORITY_LIFETIME, Authority
 from runtime import log
+from runtime.health import Severity
 from runtime.workqueue import WorkQueue
 
 logger = log.get("controller.ipsec")
 
 Document = dict[str, Any]
+CLOCK_SECONDS = 60.0  # between checks of the CA, because the clock may be set back
 _FAILURES = (ApiError, ConnectionFailed, ValueError)
 
 
@@ -37,7 +39,13 @@ class Signer:
         self._secret, self._published = Informer("Secret", _data), Informer("ConfigMap", _data)
         self._open = Informer("CertificateSigningRequest", _unanswered)
         self._keeping = WorkQueue(
-            self._keep_authority, name="ipsec-ca", expected=_FAILURES, complain=_log_ca_error, workers=1
+            self._keep_authority,
+            name="ipsec-ca",
+            expected=_FAILURES,
+            complain=_log_ca_error,
+            workers=1,
+            resync=CLOCK_SECONDS,
+            severity=Severity.FAILURE,
         )
         self._answering = WorkQueue(
             self._answer, name="ipsec-signing-requests", expected=_FAILURES, complain=_log_request_error
@@ -67,12 +75,19 @@ class Signer:
         if key not in self._secret.objects:
             if self._config.self_signed_ca is False:
                 raise ValueError("it is missing: create it, or set ipsecCSRSigner.selfSignedCA to true")
-            made = create_authority(AUTHORITY, AUTHORITY_LIFETIME)
-            data = {"tls.crt": _base64(made.certificate), "tls.key": _base64(made.key)}
-            secret = {**head, "kind": "Secret", "type": "kubernetes.io/tls", "data": data}
+            secret = {**head, "kind": "Secret", "type": "kubernetes.io/tls", "data": _new_authority()}
             await self._kube.create(SECRETS.path(namespace=namespace), secret)
             return  # the watch triggers the next step
-        authority = await asyncio.to_thread(Authority.read, self._secret.objects[key])
+        stored = self._secret.objects[key]
+        authority = await asyncio.to_thread(Authority.read, stored)
+        if self._config.self_signed_ca is not False and authority.is_generated and authority.is_premature:
+            logger.warning("The IPsec CA was issued by a clock that was ahead: replacing it")
+            patch = [
+                {"op": "test", "path": "/data", "value": stored},
+                {"op": "replace", "path": "/data", "value": _new_authority()},
+            ]
+            await self._kube.patch(SECRETS.path(AUTHORITY, namespace), patch, "application/json-patch+json")
+            return
         wanted = {**head, "kind": "ConfigMap", "data": {AUTHORITY_KEY: authority.pem}}
         if key not in self._published.objects:
             await self._kube.create(CONFIG_MAPS.path(namespace=namespace), wanted)
@@ -110,6 +125,11 @@ class Signer:
         kind = {"apiVersion": SIGNING_REQUESTS.api_version, "kind": "CertificateSigningRequest"}
         changed = {**document, **kind, "status": {**document.get("status", {}), **status}}
         await self._kube.update(SIGNING_REQUESTS.path(document["metadata"]["name"], "", subresource), changed)
+
+
+def _new_authority() -> dict[str, str]:
+    made = create_authority(AUTHORITY, AUTHORITY_LIFETIME)
+    return {"tls.crt": _base64(made.certificate), "tls.key": _base64(made.key)}
 
 
 def _data(raw: bytes | msgspec.Raw) -> Document:

@@ -43,7 +43,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: antrea-controller-ipsec, namespace: kube-system, labels: {app: antrea}}
 rules:
-  - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-ipsec-ca], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [antrea-ipsec-ca], verbs: [list, watch, patch]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ipsec-ca], verbs: [list, watch, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

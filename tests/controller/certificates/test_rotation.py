@@ -22,8 +22,10 @@ from apiserver.dynamiccertificates.rotation import Identity, RotationState, cont
 from apiserver.dynamiccertificates.serving import Certificates, usable
 from apiserver.issuing import create_authority, issue, self_signed
 from client.errors import ApiError, ConnectionFailed
+from runtime import health
 from tests.support.virtualtime import sleep_until
 from tests.support.waiting import eventually
+from tests.support.wrongclock import clock_ahead
 
 NAMES = ["antrea.kube-system.svc"]
 SETTLE, OVERLAP, CHECK, FILES = 5, 600, 600, 2  # the expected periods, in seconds
@@ -211,6 +213,29 @@ async def test_rotation_serves_new_certificate_after_5_seconds_and_drops_old_ca_
     assert world.api.document is not None
     assert set(world.api.document["data"]) == {"tls.crt", "tls.key", "step-time"}
     assert world.api.writes == 4  # made, prepared, promoted, settled: each once
+
+
+async def test_a_running_controller_replaces_its_certificate_when_the_clock_is_set_back(world: World) -> None:
+    with clock_ahead():
+        controller = await world.controller("a")
+        old = serving(controller)
+        await sleep_until(1)
+        assert health.findings() == []
+    [finding] = health.findings()
+    assert "valid only from" in finding.cause
+    await becomes_true(lambda: serving(controller) != old, at=module.CLOCK_SECONDS + SETTLE)
+    assert not KeyPair(serving(controller), b"").is_premature()
+    assert health.findings() == []
+
+
+async def test_a_prepared_certificate_that_is_not_valid_yet_is_never_served(world: World) -> None:
+    controller = await world.controller("a")
+    old = serving(controller)
+    with clock_ahead():
+        controller.rotate()
+        await eventually(lambda: "next.crt" in world.api.document["data"], "it is prepared")
+    await sleep_until(CHECK)
+    assert serving(controller) == old
 
 
 @pytest.mark.parametrize("when", [b"99999999999", b"nan", b"inf"])

@@ -31,6 +31,7 @@ from lab.bootstrap import IPSEC_ACCESS, MANIFESTS
 from tests.controller.control_plane import ControlPlane
 from tests.kubernetes.cluster import running
 from tests.support.waiting import eventually
+from tests.support.wrongclock import clock_ahead
 
 pytestmark = [pytest.mark.daemons, pytest.mark.asyncio(loop_scope="module")]
 
@@ -177,6 +178,30 @@ async def test_a_certificate_of_a_signer_whose_clock_was_ahead_is_given_up(
         await says(node, "its clock is before that")
         monkeypatch.setattr("controller.features.ipsec.authority.BACKDATED", timedelta(minutes=5))
         await eventually(lambda: node.current and not node.problem, "another certificate")
+
+
+async def test_a_ca_and_a_certificate_from_a_clock_that_was_ahead_are_replaced(
+    clients: Clients, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("controller.features.ipsec.authority.BACKDATED", timedelta(hours=-8))
+        node = agent(clients.agent, tmp_path, clock=(clock := Clock(days=1)))
+        async with working(clients, node):
+            early = await eventually(lambda: node.current, "a certificate")
+    clock.off = timedelta()
+    async with working(clients, node):
+        await eventually(lambda: node.current != early and not node.problem, "another certificate")
+
+    with clock_ahead():
+        made = create_authority(AUTHORITY)
+    data = {
+        "tls.crt": base64.b64encode(made.certificate).decode(),
+        "tls.key": base64.b64encode(made.key).decode(),
+    }
+    await clients.admin.patch(SECRETS.path(AUTHORITY, NAMESPACE), {"data": data})
+    async with working(clients, node):
+        await eventually(lambda: node.current.authority not in (early.authority, made.leaf), "another CA")
+    assert node.current.authority.not_valid_before_utc < datetime.now(UTC)
 
 
 async def test_an_administrator_approves(clients: Clients, tmp_path: Path) -> None:

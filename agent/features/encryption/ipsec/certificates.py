@@ -79,9 +79,8 @@ class Certificates(Collector):
 
     async def _reconcile(self, renewals: Backoff) -> float:
         if self.current is not None and not self.current.due(self._clock(), self._trusted):
-            self._set_problem(self._untimely(self.current))
-            left = (self.current.renewal - self._clock()).total_seconds()
-            return 1.0 if self.problem else min(RESYNC, left)
+            self._set_problem(None)
+            return min(RESYNC, (self.current.renewal - self._clock()).total_seconds())
         if not self._trusted:
             self._set_problem(NO_AUTHORITY)
             return RESYNC

@@ -78,8 +78,12 @@ class Credentials:
         return begin + (end - begin) * (0.7 + 0.2 * (self.certificate.serial_number % 1000) / 1000)
 
     def due(self, now: datetime, trusted: Collection[x509.Certificate]) -> bool:
-        """Return whether renewal is due or the CA has changed. ``trusted`` is empty if the CA is unknown."""
-        return now >= self.renewal or bool(trusted and self.authority not in trusted)
+        """Return whether renewal is due, the certificate is not valid yet, or the CA has changed.
+
+        ``trusted`` is empty if the CA is unknown.
+        """
+        is_timely = self.certificate.not_valid_before_utc <= now < self.renewal
+        return not is_timely or bool(trusted and self.authority not in trusted)
 
     def settings(self, directory: Path) -> dict[str, str]:
         """Return the file paths for OVS's other_config. They include a fingerprint, because ovs-monitor-ipsec
