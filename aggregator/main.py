@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
-from aggregator import config, outputs
+from aggregator import config, info, outputs
 from aggregator.api import Reports
 from aggregator.certificates import NAME, Certificates
 from aggregator.identity import Identity
@@ -78,6 +78,7 @@ class Aggregator:
         await self._parts.apply(self._config, self._identity)
         supervisor.start("pipeline", self._pipeline.run)
         supervisor.start("certificates", lambda: self._renew(certificates))
+        supervisor.start("sink-health", lambda: info.report_sinks(self._pipeline.sinks))
         supervisor.start("configuration", self._follow)
         self._collecting = True
         self._name_sinks()
@@ -101,6 +102,7 @@ class Aggregator:
         register_diagnostics(server, with_metrics=True)
         reports = Reports(self._pipeline)
         reports.serve(server)
+        server.register(info.endpoint())
         metrics.REGISTRY.register(reports)
         _EXPIRATION.set_function(lambda: self._tls.pair.leaf.not_valid_after_utc.timestamp())
         supervisor.start("front-proxies", access.run)

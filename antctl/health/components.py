@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, replace
 from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
 from antctl.api.session import status_message
-from antctl.errors import CommandError, Forbidden
-from antctl.health.conditions import BETWEEN_NODES, findings, silence
+from antctl.errors import CommandError, Forbidden, ServerFailure
+from antctl.health.conditions import BETWEEN_NODES, findings, reported, silence
 from antctl.kube import manifests
 from antctl.kube.client import (
     AGENT,
@@ -28,6 +28,7 @@ from antctl.kube.pods import diagnose, is_unreachable
 from antctl.output import decode
 from apis.antrea.health import HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
+from apis.flow.query import GROUP, INFO_NAME, INFOS, VERSION
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
@@ -35,6 +36,7 @@ REINSTALL = "Run antctl install again, or reapply your manifests. In a migration
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
+AGGREGATOR_INFO = f"/apis/{GROUP}/{VERSION}/{INFOS}/{INFO_NAME}"
 _NAMED_POLICIES = 20  # each name takes a request
 # Kinds that are admitted even if the agents' feature gate of the same name is off.
 _AGENT_KINDS = {
@@ -136,6 +138,26 @@ def controllers(kube: Kube) -> Component:
     if component.problems:  # they explain a silence
         found = [each for each in found if each.component != "heartbeat"]
     component.add("antrea-controller", found, CONTROLLER_LOG)
+    return component
+
+
+def aggregator(kube: Kube) -> Component | None:
+    """Return None if there is none."""
+    component = workload(kube, AGGREGATOR)
+    if component and component.problems:
+        return component
+    try:
+        info = kube.get(AGGREGATOR_INFO)
+    except (Forbidden, ServerFailure):  # the line APIServices reports an API that is unavailable
+        info = {}
+    if not info:
+        return component and replace(
+            component, summary=f"{component.summary}; findings not read", complete=False
+        )
+    component = component or Component("running", [])
+    component.add(
+        "flow-aggregator", reported(info), "kubectl -n flow-aggregator logs deployment/flow-aggregator"
+    )
     return component
 
 

@@ -16,7 +16,6 @@ from antctl.health import components, pathmtu
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
     AGENT,
-    AGGREGATOR,
     BGP,
     CONTROLLER,
     NFT_OWNER,
@@ -66,7 +65,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
         "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
         "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
-        "Flow aggregator": partial(components.workload, path=AGGREGATOR),
+        "Flow aggregator": components.aggregator,
         "APIServices": components.api_services,
     }
     if policies:  # and the other checks that must not fail an installation

@@ -12,6 +12,7 @@ from apis.kubernetes.meta import VersionMeta
 
 GROUP = "flow.antrea.io"
 VERSION = "v1alpha1"
+INFOS, INFO_NAME = "flowaggregatorinfos", "flow-aggregator"  # the resource with the health findings
 MAX_LIMIT = 10_000
 HIDDEN = "(hidden)"  # replaces the name of a Pod or policy that the reader may not see
 QUERY_VERSION = 2

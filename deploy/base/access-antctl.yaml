@@ -58,6 +58,7 @@ rules:
   - {apiGroups: [apps], resources: [daemonsets], verbs: [get]}
   - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], verbs: [list]}
   - {apiGroups: [reachability.antrea.io], resources: [policystates], verbs: [watch]}
+  - {apiGroups: [flow.antrea.io], resources: [flowaggregatorinfos], verbs: [get]}
   # List workloads for antctl supportbundle. The DaemonSet also identifies Antrea's Namespace.
   - {apiGroups: [apps], resources: [daemonsets, deployments, replicasets], verbs: [list]}
 ---

@@ -9,7 +9,7 @@ import re
 import signal
 import subprocess
 import time
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from typing import Any
 
@@ -21,8 +21,12 @@ from aggregator.certificates import CA_CONFIG_MAP, CA_SECRET, CLIENT_SECRET, NAM
 from antctl import main as antctl
 from antctl.api.mode import current
 from antctl.api.session import Session
+from antctl.health import components
+from antctl.kube.client import Kube
 from apis.flow.query import FlowQuery
 from apis.flow.record import Flow
+from apiserver.certificates import KeyPair
+from apiserver.issuing import create_authority
 from client.flows import list_flows
 from client.flowsenders import ClientTLS, connect
 from client.resources import CONFIG_MAPS, SECRETS
@@ -37,6 +41,7 @@ from tests.aggregator.streamreader import reader
 from tests.deploy import monitoring
 from tests.support.lab import command, running_lab
 from tests.support.waiting import eventually
+from tests.support.wrongclock import clock_ahead
 
 
 @pytest.fixture(scope="module")
@@ -179,6 +184,36 @@ async def test_a_collector_is_added_while_it_runs_and_the_mode_changes_with_a_re
         ]
         assert b"keeps no flows" in Session(current()).request("/apis/flow.antrea.io/v1alpha1/flows").body
     assert "Traceback" not in log(lab)
+
+
+@pytest.mark.daemons
+async def test_a_ca_from_a_clock_that_was_ahead_is_replaced(lab: Lab) -> None:
+    with clock_ahead():
+        made = create_authority(f"{NAME}-ca")
+    data = {"tls.crt": b64encode(made.certificate).decode(), "tls.key": b64encode(made.key).decode()}
+    async with lab.client() as kube:
+        before = (await agents_tls(kube)).ca
+        await kube.patch(SECRETS.path(CA_SECRET, NAME), {"data": data})
+        lab.kill(NAME, "SIGHUP")
+
+        async def published() -> bytes | None:
+            return None if (ca := (await agents_tls(kube)).ca) == before else ca
+
+        assert not KeyPair(await eventually(published), b"").is_premature()
+
+
+@pytest.mark.daemons
+async def test_status_warns_of_a_sink_that_stays_down(lab: Lab) -> None:
+    def status() -> components.Component:
+        return components.aggregator(Kube(Session(current(), str(lab.kubeconfig))))
+
+    async with collecting() as collector:
+        port = collector.port
+    settings(lab, flowCollector={"enable": True, "address": f"127.0.0.1:{port}", "recordFormat": "JSON"})
+    [warning] = await eventually(lambda: (found := status()) and found.warnings, timeout=120, in_thread=True)
+    assert warning.reason.startswith("Flow records do not reach the sink flowCollector: ")
+    async with collecting(port=port):
+        await eventually(lambda: status().state, equals="OK", timeout=60, in_thread=True)
 
 
 @pytest.mark.daemons

@@ -12,11 +12,13 @@ from agent.features.flowexport.checkpoint import CheckpointFile
 from agent.features.flowexport.metrics import Loss, Losses
 from agent.features.flowexport.targets import Target
 from client.flowsenders import CollectorError, Sender
-from runtime import log
+from runtime import health, log
 from runtime.backoff import Backoff
 from runtime.pace import Pace
 
 logger = log.get(__name__)
+
+_REMEDY = "Start the collector, or correct its address (docs/tasks/flow-export.md)."
 
 
 class Destination:
@@ -57,6 +59,11 @@ class Destination:
         self._wake.set()
 
     async def run(self) -> None:
+        outage = health.Outage()
+        with health.reporting(outage.findings):
+            await self._keep_connected(outage)
+
+    async def _keep_connected(self, outage: health.Outage) -> None:
         backoff = Backoff(initial=self._interval, maximum=min(30, 6 * self._interval), reset_after=60)
         connected, again = metrics.CONNECTED.labels(self._name), False
         try:
@@ -65,24 +72,27 @@ class Destination:
                     sender = await self._connect(self.target)
                     metrics.RECONNECTIONS.inc(again)
                     connected.set(again := True)
-                    await self._use(sender)
+                    await self._use(sender, outage)
                 except CollectorError as error:
                     connected.set(False)
                     if str(error) != self.problem:
                         logger.warning("Failed to send flow records to %s, retrying: %s", self._name, error)
                     self.problem = str(error)
+                    cause = f"Flow records do not reach {self._name}: {self.problem.rstrip('.')}."
+                    outage.update(health.Finding("flow-export", cause, _REMEDY, health.Severity.WARNING))
                     await backoff.wait()
         finally:
             for figure in metrics.CONNECTED, metrics.SENT:
                 with suppress(KeyError):
                     figure.remove(self._name)
 
-    async def _use(self, sender: Sender) -> None:
+    async def _use(self, sender: Sender, outage: health.Outage) -> None:
         try:
             while await self._wake.wait():
                 await sender.check()  # before records are taken out of the backlog
                 self._wake.clear()
                 await self._send(sender)
+                outage.update(None)
         finally:
             await sender.close()
 

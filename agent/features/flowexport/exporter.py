@@ -35,7 +35,7 @@ from agent.features.flowexport.userspace import UserspaceConntrack
 from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import FLOW_EXPORTER_DESTINATIONS
-from runtime import log
+from runtime import health, log
 from runtime.tasks import Supervisor
 from runtime.timeouts import wait_for
 
@@ -98,6 +98,7 @@ class Exporter:
         self._wake = asyncio.Event()
         self._objects.on_change(self._want)
         self._complaint = ""
+        self.outage = health.Outage()
         self._first_poll = True
         if node.meters:
             self._programmer.want_meter("flow-export", meter(DENIED_METER, switch.packet_ins.rate))
@@ -167,6 +168,7 @@ class Exporter:
                 taken = time.monotonic() - began  # polls get half of the time at most
                 await asyncio.sleep(max(self._section.poll - taken, taken))
             else:
+                self.outage.update(None)
                 await self._conntrack.forget()
                 self._lookups.close()
                 await self._wake.wait()
@@ -214,12 +216,15 @@ class Exporter:
             with metrics.POLL.time():
                 await self._conntrack.poll()
             self._complaint = ""
+            self.outage.update(None)
             for backlog in self._tracker.backlogs:
                 backlog.previous = Checkpoint()
         except (OSError, UnixctlError, ProgrammerError, OpenFlowError) as error:
             if str(error) != self._complaint:
                 logger.warning("Failed to poll conntrack for flow export: %s", error)
             self._complaint = str(error)
+            cause = f"Connections cannot be read for flow export: {error}."
+            self.outage.update(health.Finding("flow-export", cause, severity=health.Severity.WARNING))
         if self._requests is not None:
             await self._requests.join()
         await self._denied.expire()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from collections.abc import Iterable
 
 from agent.config import Settings
 from agent.core.context import Agent
@@ -11,6 +12,7 @@ from agent.core.feature import Feature
 from agent.core.suricata import links
 from agent.features.flowexport import CHECKPOINTS, metrics  # noqa: F401 - exported with the gate off too
 from agent.features.flowexport.http import DIRECTORY, LINKS
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
@@ -42,6 +44,9 @@ class FlowExporter(Feature):
         self._exporter.start(own)
         if not self.agent.settings.gates.enabled("L7FlowExporter"):
             own.start("no-suricata", lambda: self._remove_suricata(self.agent))
+
+    def findings(self) -> Iterable[Finding]:
+        return self._exporter.outage.findings()
 
     async def wait_synced(self) -> None:
         await self._exporter.known()

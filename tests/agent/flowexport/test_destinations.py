@@ -24,6 +24,7 @@ from apis.flow.ipfix.decoder import Decoder
 from client import kubeconfig
 from client.rest import RestClient
 from lab.api.pki import ClusterKeys
+from runtime import health
 from runtime.metrics import REGISTRY
 from runtime.tasks import Supervisor
 from tests.agent.flowexport.parts import Parts, dropped
@@ -100,6 +101,18 @@ def ports(collector: Collector) -> list[int]:
         found += [flow.source_transport_port for flow in decoder.decode(data[:length])]
         data = data[length:]
     return found
+
+
+async def test_a_collector_that_stays_down_is_a_warning(api: LabApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health, "Outage", functools.partial(health.Outage, 0))
+    async with collecting() as collector:
+        port = collector.port
+    async with exporting(api, port):
+        [finding] = await eventually(health.findings)
+        assert finding.cause.startswith("Flow records do not reach tests: ")
+        assert finding.severity == "warning"
+        async with collecting(port=port):
+            await eventually(health.findings, equals=[])
 
 
 async def test_udp(api: LabApi) -> None:

@@ -18,12 +18,19 @@ from agent.features.egress.memberlist.streams import RequestHandler
 from agent.features.egress.memberlist.timing import DEAD, Periods
 from agent.net.model import IPAddress
 from agent.net.wellknown import GOSSIP_PORT
-from runtime import log
+from runtime import health, log
 from runtime.timeouts import wait_for
 
 logger = log.get(__name__)
 
 _REMIND = 60.0  # minimum seconds between log messages about a missing key
+_NO_KEY = health.Finding(
+    "memberlist",
+    "There is no key for the gossip between nodes, so none is known to be alive and this one takes no Egress "
+    "IP.",
+    "Check the log of antrea-controller, which puts a key into the Secret antrea-memberlist-keys.",
+    health.Severity.WARNING,
+)
 
 
 class Member(msgspec.Struct, frozen=True):
@@ -131,15 +138,14 @@ class Memberlist:
     async def run(self) -> None:
         """Gossip whenever there is a key, until cancelled. Raises OSError if the port cannot be bound."""
         while True:
-            while not self._keyed.is_set():
-                try:
-                    await wait_for(self._keyed.wait(), _REMIND)
-                except TimeoutError:
-                    logger.warning(
-                        "There is no key for the gossip between nodes, so none is known to be alive and this "
-                        "one takes no Egress IP. antrea-controller puts a key into the Secret "
-                        "antrea-memberlist-keys"
-                    )
+            outage = health.Outage(_REMIND)
+            outage.update(_NO_KEY)
+            with health.reporting(outage.findings):
+                while not self._keyed.is_set():
+                    try:
+                        await wait_for(self._keyed.wait(), _REMIND)
+                    except TimeoutError:
+                        logger.warning("%s %s", _NO_KEY.cause, _NO_KEY.remedy)
             await self._take_part()
 
     async def _take_part(self) -> None:
