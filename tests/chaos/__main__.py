@@ -64,7 +64,7 @@ def main(argv: list[str] | None = None) -> int:
     try:
         with running_cluster(output, options.mode) as cluster:
             report.log(f"the lab {cluster.lab.name} is up")
-            asyncio.run(run(cluster, episodes, options.minutes * 60, report))
+            asyncio.run(run(cluster, episodes, options.minutes * 60, report, lasting_outages=not replayed))
     except* (LabError, KeyboardInterrupt) as errors:
         report.add_violation(f"the run ended early: {str(errors.exceptions[0]) or 'interrupted'}")
     report.finish()

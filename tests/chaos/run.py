@@ -12,7 +12,7 @@ from functools import partial
 from client.errors import ApiError, ConnectionFailed
 from client.rest import RestClient
 from lab.errors import LabError
-from tests.chaos import faults, resources
+from tests.chaos import faults, resources, status
 from tests.chaos.churn import Churn
 from tests.chaos.cluster import STORE_MIB, Cluster
 from tests.chaos.recovery import Recovery, require
@@ -25,7 +25,9 @@ from tests.chaos.workload import Workload, apply_manifest
 from tests.support.patience import stretched
 
 
-async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, report: Report) -> None:
+async def run(
+    cluster: Cluster, episodes: Iterable[Episode], seconds: float, report: Report, lasting_outages: bool
+) -> None:
     """Start episodes for ``seconds``. A violation is recorded, and does not end the run."""
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(cluster.lab.client())
@@ -51,6 +53,8 @@ async def run(cluster: Cluster, episodes: Iterable[Episode], seconds: float, rep
         )
         sending.cancel()
         churning.cancel()
+        if lasting_outages:
+            await status.check_lasting_outages(cluster, report)
 
 
 class _Runner:
@@ -157,7 +161,10 @@ class _Runner:
         async with self._churn.paused:
             await require("the deletion of the churn's objects", self._churn.shrink)
             await require("the release of addresses", self._workload.check_addresses)
-            await asyncio.sleep(4)  # the counter flows of deleted rules stay for up to 3 s
+            await asyncio.gather(
+                require("antctl status to pass", partial(status.passes, self._lab)),
+                asyncio.sleep(4),  # the counter flows of deleted rules stay for up to 3 s
+            )
             role = await resources.controller_role(self._client)
             self._report.add_sample(await asyncio.to_thread(resources.sample, self._lab, role))
         stored = resources.disk_use(self._cluster.disks[AGGREGATOR][0].path) // 1024
