@@ -79,6 +79,8 @@ class CollectorSink(Sink):
             await backoff.wait()
 
     async def _forward(self, sender: Sender) -> None:
+        if not self._queue:  # otherwise the first batch shows whether the collector works
+            self.problem = ""
         try:
             while True:
                 await self._drain(sender)
