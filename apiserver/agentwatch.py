@@ -9,9 +9,9 @@ Later BOOKMARKs (about one a minute) carry a version to resume from. A ``MARKER`
 PartialObjectMetadata (namespace, name, uid) and means that all changes caused by that Pod have been sent.
 Markers of already known Pods precede the first BOOKMARK, or come immediately on a resumed stream.
 
-``beats=1`` requests a heartbeat BOOKMARK every 0.2 s, so that an agent can detect a hung replica and fail
-over. This is costly with a thousand nodes, so an agent with only one controller does not request it.
-``beatFactor=N`` multiplies the period by N. An older controller ignores it, which is harmless.
+``beats=1`` requests a heartbeat BOOKMARK every 0.2 s, so that an agent can detect a hung controller.
+``beatFactor=N`` multiplies the period by N, for a large cluster or the only controller. An older controller
+ignores it, which is harmless.
 
 ``checkpoints=1`` requests an event after each batch, and after the initial markers (apis.controlplane.holds).
 

@@ -252,7 +252,8 @@ class AgentConfig(DaemonConfig):
     accept Pod traffic and Antrea's ports."""
     controller_heartbeat_timeout: str = periods.HEARTBEAT.default
     """How long a controller may be silent before the agent switches to another replica, from `500ms` to
-    `60s`. See [failure detection](docs/operations/failure-detection.md)."""
+    `60s`. The only controller gets at least 10 s. See
+    [failure detection](docs/operations/failure-detection.md)."""
 
     @property
     def metrics(self) -> bool:

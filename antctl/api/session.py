@@ -119,7 +119,9 @@ class Session:
             raise CommandError(f"request to server failed: {phrase}: {text}")
         return answer.body
 
-    def resource(self, path: str, flags: Mapping[str, str] | None = None, body: object = None) -> bytes:
+    def resource(
+        self, path: str, flags: Mapping[str, str] | None = None, body: object = None, silence: float = 0.0
+    ) -> bytes:
         """GET an API resource, or POST ``body`` to it. Errors carry the Status message."""
         query = dict(flags or {})
         if self.timeout:
@@ -127,7 +129,9 @@ class Session:
         from antctl.api.transport import TransportError
 
         try:
-            answer = self.request(path, query, method="GET" if body is None else "POST", body=body)
+            answer = self.request(
+                path, query, method="GET" if body is None else "POST", body=body, silence=silence
+            )
         except TransportError as error:
             raise CommandError(f"unknown error: {error}") from error
         if answer.status >= 400:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
 from antctl.api.session import status_message
+from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden, ServerFailure
 from antctl.health.conditions import BETWEEN_NODES, findings, reported, silence
 from antctl.kube import manifests
@@ -16,7 +17,6 @@ from antctl.kube.client import (
     AGENT,
     AGGREGATOR,
     CONTROLLER,
-    REQUEST_TIMEOUT,
     Kube,
     Object,
     abbreviate,
@@ -37,6 +37,7 @@ _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kuberne
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 AGGREGATOR_INFO = f"/apis/{GROUP}/{VERSION}/{INFOS}/{INFO_NAME}"
+_CONTROLLER_TIMEOUT = 10.0  # seconds; kube-apiserver allows an aggregated API only 5 for its own check
 _NAMED_POLICIES = 20  # each name takes a request
 # Kinds that are admitted even if the agents' feature gate of the same name is off.
 _AGENT_KINDS = {
@@ -278,7 +279,7 @@ def feature_gates(kube: Kube) -> Component | None:
             "its objects have no effect, because the feature gate is off",
             f"Set featureGates.{gate['name']} to true in antrea-agent.conf, or delete the objects.",
         )
-        for gate in (decode(kube.session.resource(GATES_PATH)) if used else ())
+        for gate in (decode(kube.session.resource(GATES_PATH, silence=_CONTROLLER_TIMEOUT)) if used else ())
         if gate["component"] == "agent" and gate["name"] in used and gate["status"] == "Disabled"
     ]
     return Component(f"{len(problems)} needed but off", problems) if problems else None
@@ -331,7 +332,12 @@ def _policy_states(kube: Kube) -> dict[str, Object]:
     """Return the PolicyStates by uid. They can only be watched; a bookmark follows the initial list."""
     for seconds in ("1", "5", "30"):
         query = {"watch": "1", "timeoutSeconds": seconds}
-        response = kube.session.request(_STATES, query, silence=REQUEST_TIMEOUT)
+        try:
+            response = kube.session.request(_STATES, query, silence=int(seconds) + _CONTROLLER_TIMEOUT)
+        except TransportError as error:
+            if isinstance(error.__cause__, TimeoutError):
+                raise CommandError("antrea-controller does not respond: it hangs or is overloaded") from error
+            raise
         if response.status == 403:
             raise Forbidden(status_message(response))
         if response.status >= 400:

@@ -217,10 +217,11 @@ class Bench:
 
     async def _connect(self, acknowledge: bool = True) -> common.Row:
         factor, several = period_factor(self.dataset.nodes), len(self._replicas) > 1
+        beat_factor = factor if several else factor * heartbeat.SOLE_BEAT_FACTOR
         crowd = {
             "replicas": [f"127.0.0.1:{replica.controller_port}" for replica in self._replicas],
             "tokens": {node: self._tokens[node] for node in map(node_name, range(self._agents))},
-            "query": f"&{PARAMETER}={FORMAT}" + (f"&beats=1&beatFactor={factor}" if several else ""),
+            "query": f"&{PARAMETER}={FORMAT}&beats=1&beatFactor={beat_factor}",
             "opening": heartbeat.OPENING * factor if several else watch.IDLE,
             "silence": heartbeat.SILENCE * factor if several else watch.IDLE,
             "spread": report.longest_delay(self.dataset.nodes),

@@ -365,7 +365,7 @@ class PolicyController:
 
     def _on_connection(self, connected: bool) -> None:
         self.readiness.note_connection(connected)
-        if not connected:
+        if not self.watcher.is_open:  # a controller that was only silent continues on the same WebSocket
             self.channel.note_disconnected()
 
     def _wants_report(self, policy: str) -> bool:

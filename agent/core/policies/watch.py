@@ -7,21 +7,22 @@ A stream that ends is reopened, with jittered backoff if it was short-lived. An 
 event or undecodable data causes a full resync.
 
 With several controller replicas, missing heartbeats trigger a failover (`agent.core.policies.heartbeat`).
+With one, the stream stays open, but the agent counts as disconnected until data arrives.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterable, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
 from agent.core.policies.cache import UnknownGroup
-from agent.core.policies.heartbeat import HeartbeatMonitor
+from agent.core.policies.heartbeat import SOLE_BEAT_FACTOR, HeartbeatMonitor
 from agent.core.policies.objects import OF_POLICIES, Kind, Policy
 from agent.core.policies.stream import Item, NodeUpdate, Snapshot, StreamError, WatchStream
 from apis.controlplane import holds, nodes
-from client.errors import ApiError, ConnectionFailed
+from client.errors import ApiError, ConnectionFailed, Silent
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.clustersize import period_factor
@@ -72,7 +73,8 @@ class Watcher:
     """Watches the controller until cancelled. ``apply`` receives event batches and may raise UnknownGroup.
     ``avoid`` is called when a controller fails; ``several`` returns whether others may exist.
     ``cluster_size`` returns the number of Nodes, or 0 if it is not known. ``heartbeat_timeout`` is the
-    minimum silence, in seconds, after which one of several controllers is considered hung.
+    minimum silence, in seconds, after which a controller is considered hung. ``on_change`` is called when
+    `connected` or `is_open` changes.
     """
 
     def __init__(
@@ -102,15 +104,21 @@ class Watcher:
         self._batched = False
         self.min_pod_version = 0  # a replica that has not reached it would undo acknowledged changes
         self._open: set[Kind] = set()
+        self._silent = False  # the only controller has stopped sending on the open stream
         self._trouble = ""
         self.multiplexed: bool | None = None  # None: no controller has answered yet
         self.snapshots = 0
         self.nodes: NodeReceiver | None = None  # set it before `run` to request Nodes
 
     @property
-    def connected(self) -> bool:
+    def is_open(self) -> bool:
         """All streams that policies need are open."""
         return self._open >= OF_POLICIES
+
+    @property
+    def connected(self) -> bool:
+        """The streams are open, and the controller does not hang."""
+        return self.is_open and not self._silent
 
     async def run(self) -> None:
         self._version = None  # after a crash, what was read may not have been applied
@@ -159,12 +167,22 @@ class Watcher:
             query["resourceVersion"] = stream.version
         if self.nodes is not None:
             query[nodes.PARAMETER] = nodes.FORMAT
-        if self._several():
-            query["beats"] = "1"
-            if (factor := period_factor(self._cluster_size())) > 1:
-                query["beatFactor"] = str(factor)
+        several, factor = self._several(), period_factor(self._cluster_size())
+        query["beats"] = "1"
+        if (beat_factor := factor if several else factor * SOLE_BEAT_FACTOR) > 1:
+            query["beatFactor"] = str(beat_factor)
+        opened = source.stream(MULTIPLEXED, query=query, accept=ACCEPT, idle_timeout=IDLE)
+        if several:
+            opened = self._attention.monitor(opened, lambda: stream.synced, factor)
         try:
-            await self._read(source, MULTIPLEXED, query, stream)
+            async with opened as chunks:
+                self.multiplexed = True
+                await self._read(
+                    chunks if several else self._attention.observe(chunks, self._on_silence, factor),
+                    stream,
+                    # Resume with fewer heartbeats once the Nodes are listed, or have doubled.
+                    until=lambda: stream.synced and period_factor(self._cluster_size()) >= 2 * factor,
+                )
         finally:
             self._version = stream.version if stream.synced else None
             self._batched = stream.batched
@@ -189,7 +207,8 @@ class Watcher:
             stream = WatchStream((kind,), known=self._known)
             query = {"watch": "true", "fieldSelector": f"nodeName={self._node}"}
             try:
-                await self._read(source, f"{GROUP_PATH}/{kind.value}", query, stream)
+                async with source.stream(f"{GROUP_PATH}/{kind.value}", query=query, accept=ACCEPT) as chunks:
+                    await self._read(chunks, stream)
             except (StreamError, UnknownGroup) as error:
                 self._report(str(error))
             except ApiError as error:
@@ -202,26 +221,28 @@ class Watcher:
                 backoff.reset()
             await backoff.wait()
 
-    async def _read(self, source: Source, path: str, query: Mapping[str, str], stream: WatchStream) -> None:
-        multiplexed = path == MULTIPLEXED
-        opened = source.stream(path, query=query, accept=ACCEPT, idle_timeout=IDLE if multiplexed else None)
-        beats, factor = "beats" in query, int(query.get("beatFactor", 1))
-        if beats:
-            opened = self._attention.monitor(opened, lambda: stream.synced, factor)
-        async with opened as chunks:
-            if multiplexed:
-                self.multiplexed = True
-            if self.nodes is not None and stream.synced:
-                self.nodes.resumed()
-            try:
-                self._mark_open(stream.kinds, True)
-                pace = Pace()
-                async for chunk in chunks:
-                    await self._feed(stream, chunk, pace)
-                    if beats and stream.synced and period_factor(self._cluster_size()) >= 2 * factor:
-                        return  # the Nodes were listed or have doubled: resume with fewer heartbeats
-            finally:
-                self._mark_open(stream.kinds, False)
+    async def _read(
+        self, chunks: AsyncIterable[bytes], stream: WatchStream, until: Callable[[], bool] = lambda: False
+    ) -> None:
+        if self.nodes is not None and stream.synced:
+            self.nodes.resumed()
+        try:
+            self._set_state(self._open | stream.kinds)
+            pace = Pace()
+            async for chunk in chunks:
+                if self._silent:
+                    self._set_state(self._open)
+                await self._feed(stream, chunk, pace)
+                if until():
+                    return
+        finally:
+            self._set_state(self._open - stream.kinds)
+
+    def _on_silence(self, error: Silent) -> None:
+        if self._several():  # a replica was added after the stream began
+            raise error
+        self._report(str(error))
+        self._set_state(self._open, silent=True)
 
     async def _feed(self, stream: WatchStream, chunk: bytes, pace: Pace) -> None:
         """Decode a chunk and apply its events in batches of about BATCH."""
@@ -246,13 +267,10 @@ class Watcher:
             if pace.due():
                 await pace.yield_to_loop()
 
-    def _mark_open(self, kinds: Iterable[Kind], is_open: bool) -> None:
-        before = self.connected
-        if is_open:
-            self._open |= set(kinds)
-        else:
-            self._open -= set(kinds)
-        if self.connected != before:
+    def _set_state(self, open_kinds: set[Kind], silent: bool = False) -> None:
+        before = self.is_open, self.connected
+        self._open, self._silent = open_kinds, silent
+        if (self.is_open, self.connected) != before:
             if self.connected:
                 logger.info(
                     "Connected to the controller (%s)",

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import pytest
@@ -175,6 +177,7 @@ def no_jitter(monkeypatch: pytest.MonkeyPatch) -> None:
 PEER = {"pod": ("ns", "b"), "ips": ["10.0.0.2"]}
 TARGET = {"pod": ("ns", "a")}
 MUX = "/agentwatch"
+SOLE_QUERY = {"nodeName": "n1", "checkpoints": "1", "beats": "1", "beatFactor": "5"}
 
 
 def policy(name: str, **more: object) -> bytes:
@@ -191,7 +194,7 @@ async def test_the_state_is_programmed_and_reported(server: FakeController, agen
     await eventually(lambda: len(server.reports) == 2)
     assert agent.names == {"p1", "p2"}
     assert agent.datapath.commits == 1  # the whole snapshot is one commit
-    assert server.requests == [(MUX, {"nodeName": "n1", "checkpoints": "1"})]
+    assert server.requests == [(MUX, SOLE_QUERY)]
     by_name = {report.metadata.name: report for report in server.reports}
     assert [(n.nodeName, n.generation, n.realizationFailure) for n in by_name["p2"].nodes] == [
         ("n1", 7, False)
@@ -249,7 +252,7 @@ async def test_watch_resumes_from_the_last_version_when_the_stream_ends(
     server.send(MUX, policy("p2", version="101"), None)
     await eventually(lambda: len(server.requests) == 2)
     assert server.request_times == pytest.approx([0, 1.1])
-    assert server.requests[1] == (MUX, {"nodeName": "n1", "checkpoints": "1", "resourceVersion": "101"})
+    assert server.requests[1] == (MUX, SOLE_QUERY | {"resourceVersion": "101"})
     await eventually(lambda: server.open.get(MUX))
     server.send(MUX, deleted(NP, "p1", "102"))
     await eventually(lambda: agent.names == {"p2"})
@@ -278,7 +281,7 @@ async def test_watch_requests_the_full_state_after_a_stream_error(
     server.send(MUX, trouble)
     await eventually(lambda: agent.names == {"p2"})
     assert server.request_times == pytest.approx([0, 1.1])
-    assert server.requests[-1] == (MUX, {"nodeName": "n1", "checkpoints": "1"})
+    assert server.requests[-1] == (MUX, SOLE_QUERY)
 
 
 @pytest.mark.usefixtures("virtual_time", "no_jitter")
@@ -638,6 +641,50 @@ async def test_watch_fails_over_from_a_silent_controller_and_stays_with_a_health
         await living.stop()
 
 
+@asynccontextmanager
+async def watching(agent: Agent, **options: Any) -> AsyncIterator[list[tuple[float, bool]]]:
+    """Run a watcher, and yield the changes of its connection with their times."""
+    changes: list[tuple[float, bool]] = []
+
+    async def ignore(items: list[Item]) -> None:
+        pass
+
+    watcher = Watcher(
+        "n1", agent.connect, ignore, on_change=lambda up: changes.append((round(loop_time()), up)), **options
+    )
+    task = asyncio.create_task(watcher.run())
+    try:
+        yield changes
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+@pytest.mark.usefixtures("virtual_time")
+@pytest.mark.parametrize(("nodes", "timeout"), [(3, 10), (5000, 28)])
+async def test_only_controller_keeps_its_stream_and_gets_twice_the_time_after_each_pause(
+    server: FakeController, agent: Agent, nodes: int, timeout: int
+) -> None:
+    server.first[MUX] = [bookmark("7")]
+    async with watching(agent, cluster_size=lambda: nodes) as changes:
+        for _ in range(10):
+            await asyncio.sleep(timeout + 1)
+            server.send(MUX, bookmark("7"))
+        assert changes == [(0, True), (timeout, False), (timeout + 1, True)]
+        assert len(server.requests) == 1
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_silent_controller_is_left_if_a_replica_was_added_since_the_stream_began(
+    server: FakeController, agent: Agent
+) -> None:
+    server.first[MUX] = [bookmark("7")]
+    left: list[float] = []
+    async with watching(agent, several=lambda: loop_time() > 5, avoid=lambda: left.append(loop_time())):
+        await eventually(lambda: len(server.requests) == 2)
+    assert left[0] == pytest.approx(10.02)
+
+
 async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
     server: FakeController, agent: Agent
 ) -> None:
@@ -650,7 +697,7 @@ async def test_after_a_fault_of_the_agent_no_event_counts_as_taken(
         with pytest.raises(RuntimeError):
             async with asyncio.timeout(60):
                 await watcher.run()
-    assert [query for _, query in server.requests] == [{"nodeName": "n1", "checkpoints": "1"}] * 2
+    assert [query for _, query in server.requests] == [SOLE_QUERY] * 2
 
 
 @pytest.mark.usefixtures("virtual_time", "no_jitter")
