@@ -63,7 +63,9 @@ async def _listen(controller: Controller) -> Access:
     account = agent_account(controller.environment.namespace)
     agents = AgentReviews(account, access.authorizer, lambda: controller.leadership.election.cluster_size)
     access.tokens.extra_seconds = agents.extra_token_seconds
-    server.authorizer = ReadinessAuthorizer(controller.pump.synced.is_set, agents)
+    server.authorizer = ReadinessAuthorizer(
+        controller.pump.synced.is_set, agents, controller.replicas.refusal
+    )
     server.holding.known = access.is_proxy
 
     publisher.wanted = frozenset(f"{number}.{group}" for group, number in server.registry.group_versions())
@@ -71,6 +73,7 @@ async def _listen(controller: Controller) -> Access:
     server.health.add(
         "shutdown", lambda: "the process is ending" if supervisor.stopping else None, live=False
     )
+    server.health.add("kubernetes-api", controller.replicas.check_ready, live=False)
     server.health.add("apiservices", lambda: HealthNote(publisher.missing), live=False)
 
     limits = Limits(connections=value.max_connections, connections_per_peer=value.max_connections_per_address)
@@ -97,6 +100,7 @@ def _start_background_tasks(controller: Controller, access: Access) -> None:
     supervisor.start("front-proxies", access.run)
     peers = Peers(controller.kube, controller.environment.namespace, controller.exchange)
     supervisor.start("peers", lambda: peers.run(controller.pump.synced))
+    supervisor.start("replica-health", controller.replicas.run)
     controller.certificates.look_after(supervisor)
     controller.publisher.start(supervisor)
 

@@ -5,6 +5,7 @@ watches ──▶ batch processor ──▶ stores ──▶ API server ──�
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable
 from typing import Final, TypeVar
 
@@ -29,6 +30,8 @@ from controller.core.pods.checkpoints import Checkpoints
 from controller.core.pods.claims import Claims
 from controller.core.pods.holds import HoldPlanner
 from controller.core.pods.progress import Progress
+from controller.core.replicas.contact import ApiContact
+from controller.core.replicas.health import ReplicaHealth
 from controller.core.replicas.replication import PATH, ReportReplicator
 from runtime import log, version
 from runtime.tasks import Supervisor
@@ -93,6 +96,13 @@ class Controller:
         planner = HoldPlanner(self.graph, self.stores, self.checkpoints)
         self.published.append(planner.published)
         self.claims = Claims(self.checkpoints, planner, self.pump.ask_together, value.wait_for_other_nodes)
+        self.replicas = ReplicaHealth(
+            environment.pod or socket.gethostname(),
+            self.exchange,
+            ApiContact(self.kube, environment.namespace),
+            self.stores,
+            lambda: self.pump.synced.is_set() and not supervisor.stopping,
+        )
 
         self.certificates = Certificates(
             self.kube, environment.namespace, value.run_dir, value.self_signed, settings.tls_key_type

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack, suppress
 from typing import Final
 
@@ -18,7 +18,7 @@ from client.resources import ENDPOINT_SLICES
 from client.rest import RestClient
 from client.watch import WatchFrame
 from controller.core.replicas.replication import ACKNOWLEDGING, BEAT, PATH, ReplicatedEntry, ReportReplicator
-from runtime import log
+from runtime import health, log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for
 
@@ -32,6 +32,16 @@ _words = msgspec.json.Decoder(list[ReplicatedEntry]).decode
 _name = msgspec.json.Decoder(str).decode
 
 
+def _unreachable(address: str) -> health.Finding:
+    return health.Finding(
+        "replication",
+        f"The replica at {address} sends no reports, so its health and that of its agents' policies "
+        "are unknown.",
+        "Check that it runs, and that no firewall blocks this port between the controllers' Nodes.",
+        health.Severity.WARNING,
+    )
+
+
 class Peers:
     """Maintains a replication stream from each other replica."""
 
@@ -42,6 +52,7 @@ class Peers:
         self._locator = ControllerLocator(client, client.endpoint.headers, namespace=namespace)
         self._look = exchange.followed
         self._following: dict[str, asyncio.Task[None]] = {}
+        self._connected: set[str] = set()  # the URLs of the open streams
         # Resyncs back off: entries stay deferred forever if only the peer has their feature enabled.
         self._retelling = Backoff(initial=BEAT, maximum=300, reset_after=300)
 
@@ -64,11 +75,17 @@ class Peers:
 
     def _follow(self, endpoints: dict[str, Endpoint], group: asyncio.TaskGroup) -> None:
         for address in self._following.keys() - endpoints.keys():
-            self._following.pop(address).cancel()
+            if f"https://{address}" not in self._connected:  # an unready replica still reports its health
+                self._following.pop(address).cancel()
         for address in endpoints.keys() - self._following.keys():
-            self._following[address] = group.create_task(self._one(address))
+            self._following[address] = group.create_task(self._follow_and_report(address))
 
-    async def _one(self, address: str) -> None:
+    async def _follow_and_report(self, address: str) -> None:
+        outage = health.Outage()
+        with health.reporting(outage.findings):
+            await self._one(address, outage)
+
+    async def _one(self, address: str, outage: health.Outage) -> None:
         backoff = Backoff(initial=0.1, maximum=5, reset_after=20)
         complaint = ""
         while True:
@@ -76,7 +93,7 @@ class Peers:
                 endpoint = (await self._locator.everywhere()).get(address)
                 if endpoint is None:
                     self._look.set()
-                elif not await self._listen(endpoint):
+                elif not await self._listen(endpoint, lambda: outage.update(None)):
                     return  # this process itself
                 complaint = ""
             except (ApiError, ConnectionFailed, msgspec.MsgspecError, ValueError, TypeError) as error:
@@ -84,9 +101,10 @@ class Peers:
                 if str(error) != complaint:
                     logger.info("Failed to replicate from the replica at %s: %s", address, error)
                 complaint = str(error)
+                outage.update(_unreachable(address))
             await backoff.wait()
 
-    async def _listen(self, endpoint: Endpoint) -> bool:
+    async def _listen(self, endpoint: Endpoint, on_connected: Callable[[], None] = lambda: None) -> bool:
         """Read entries until the stream ends or needs a resync. Return False if the peer is this process."""
         dropped, tried = self._exchange.dropped, 0.0
         until: float | None = None
@@ -108,6 +126,9 @@ class Peers:
                     if not name.endswith(ACKNOWLEDGING):
                         self._exchange.older_peers.add(name)
                         stack.callback(self._exchange.older_peers.discard, name)
+                    self._connected.add(endpoint.url)
+                    stack.callback(self._connected.discard, endpoint.url)
+                    on_connected()
                     logger.info("Replicating from the replica %s at %s", name, endpoint.url)
                 now = time.monotonic()
                 if now - tried >= TRY_AGAIN:

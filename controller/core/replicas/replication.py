@@ -154,6 +154,10 @@ class ReportReplicator:
 
     # --- serving peers ---
 
+    @property
+    def has_followers(self) -> bool:
+        return bool(self._followers)
+
     async def close(self) -> None:
         """End the streams to peers."""
         self._closed = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from apis.antrea.health import Finding
 from apiserver.stores import Stores
 from client import healthreport
 from client.overwrite import keep_updated, overwrite
@@ -30,7 +31,9 @@ class ControllerInfo:
         port: int,
         agents: Callable[[], int],
         missing: Callable[[], str] = lambda: "",
+        findings: Callable[[], list[Finding]] = healthreport.current,
     ) -> None:
+        self._findings = findings
         self._stores = stores
         self._environment = environment
         self._port = port
@@ -40,7 +43,7 @@ class ControllerInfo:
     def document(self) -> dict[str, Any]:
         """The object without kind and apiVersion, fields in upstream's order."""
         environment = self._environment
-        findings = healthreport.current()
+        findings = self._findings()
         document: dict[str, Any] = {
             "metadata": {"name": NAME, "annotations": healthreport.annotation(findings)},
             "version": FULL,

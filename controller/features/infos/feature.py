@@ -28,6 +28,7 @@ class Infos(Feature):
             controller.settings.config.api_port,
             self._connected,
             lambda: controller.publisher.missing,
+            controller.replicas.findings,
         )
 
     def _connected(self) -> int:
