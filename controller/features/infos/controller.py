@@ -43,9 +43,8 @@ class ControllerInfo:
     def document(self) -> dict[str, Any]:
         """The object without kind and apiVersion, fields in upstream's order."""
         environment = self._environment
-        findings = self._findings()
         document: dict[str, Any] = {
-            "metadata": {"name": NAME, "annotations": healthreport.annotation(findings)},
+            "metadata": {"name": NAME},
             "version": FULL,
             "podRef": {},
             "nodeRef": {},
@@ -69,7 +68,7 @@ class ControllerInfo:
             document["connectedAgentNum"] = agents
         condition = {
             "type": "ControllerHealthy",
-            **healthreport.healthy(findings),
+            **healthreport.healthy(self._findings()),
             "lastHeartbeatTime": now_text(),
         }
         if missing := self._missing():
@@ -78,12 +77,16 @@ class ControllerInfo:
         document["apiPort"] = self._port
         return document
 
+    def annotations(self) -> dict[str, str]:
+        """The annotations of the stored object."""
+        return healthreport.annotation(self._findings())
+
     def fingerprint(self) -> str:
         """Return a string that changes when any field except the heartbeat time does."""
         document = self.document()
         for condition in document["controllerConditions"]:
             del condition["lastHeartbeatTime"]
-        return repr(document)
+        return repr((document, self.annotations()))
 
 
 class InfoWriter:
@@ -104,5 +107,6 @@ class InfoWriter:
             "apiVersion": CONTROLLER_INFOS.api_version,
             "kind": "AntreaControllerInfo",
             **self._info.document(),
+            "metadata": {"name": NAME, "annotations": self._info.annotations()},
         }
         await overwrite(self._client, CONTROLLER_INFOS, document)
