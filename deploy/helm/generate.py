@@ -128,14 +128,19 @@ def _antrea() -> Iterator[tuple[str, str]]:
     )
 
 
+def _shared_templates(*names: str) -> Iterator[tuple[str, str]]:
+    """Yield copies of the main chart's helper templates, for another chart."""
+    for path in (f"templates/_{name}.tpl" for name in names):
+        yield path, "{{- /* " + NOTICE + " */}}\n" + (CHARTS / "antrea" / path).read_text()
+
+
 def _flow_aggregator() -> Iterator[tuple[str, str]]:
     source, file = DEPLOY / "flow-aggregator", "flow-aggregator.conf"
     documents, shipped = list(parts.read(source)), (source / file).read_text()
     yield "generated/objects.yaml", _rows(documents)
     yield f"generated/{file}", shipped
     yield "generated/read-once.yaml", _rows({"key": key} for key in READ_ONCE)
-    for name in ("templates/_settings.tpl", "templates/_environment.tpl"):
-        yield name, "{{- /* " + NOTICE + " */}}\n" + (CHARTS / "antrea" / name).read_text()
+    yield from _shared_templates("settings", "environment", "podmonitor")
     (pod,) = (each["spec"]["template"]["spec"] for each in documents if each["kind"] == "Deployment")
     of_manifests = pod | dict(values.leaves(yaml.safe_load(shipped)))
     del of_manifests["flowStreamService.requireAuthentication"]  # its default depends on the cluster
@@ -154,6 +159,7 @@ def _multicluster() -> Iterator[tuple[str, str]]:
     crds = {role: multicluster.crds(role) for role in multicluster.ROLES}
     rows = ({"roles": [role for role in crds if crd in crds[role]], "object": crd} for crd in crds["both"])
     yield "generated/crds.yaml", _rows(rows)
+    yield from _shared_templates("environment", "podmonitor")
     schema = json.loads(_schema(yaml.safe_load((CHARTS / "antrea-multicluster/values.yaml").read_text())))
     schema["properties"]["role"]["enum"] = list(multicluster.ROLES)
     schema["properties"]["leaderNamespace"]["pattern"] = "^[a-z0-9-]{1,63}$"

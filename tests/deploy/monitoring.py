@@ -30,7 +30,7 @@ SOURCES = {
 def used_metrics(source: str) -> set[str]:
     """Return the metrics of one source that the rules or the dashboard use."""
     text = " ".join([*QUERIES, *(rule["expr"] for rule in RULES.values())])
-    text = re.sub(r"\{.*?\}|\[.*?\]|\b(by|without) \(.*?\)", " ", text)  # labels and ranges
+    text = re.sub(r"\{.*?\}|\[.*?\]|\b(by|without|ignoring) \(.*?\)", " ", text)  # labels and ranges
     names = set(re.findall(r"\b\w+_\w+\b(?!\()", text))
     used = {name for name in names if SOURCES[next(filter(name.startswith, SOURCES))] == source}
     assert used, source
@@ -39,7 +39,9 @@ def used_metrics(source: str) -> set[str]:
 
 def missing_metrics(source: str, exposition: str) -> set[str]:
     """Return the used metrics that a response from /metrics lacks, and those that the reference lacks."""
-    return used_metrics(source) - set(re.findall(r"(?m)^\w+", exposition)) | undocumented_metrics(exposition)
+    # A healthy process declares antrea_health_findings, but has no series of it.
+    exported = re.findall(r"(?m)^(?:# TYPE (?=antrea_health_findings ))?(\w+)", exposition)
+    return used_metrics(source) - set(exported) | undocumented_metrics(exposition)
 
 
 @functools.cache

@@ -146,7 +146,8 @@ def test_every_value_arrives_or_is_said_to_have_no_effect() -> None:
     given, marks = marked(defaults, *elsewhere)
     gates = (f"featureGates.{gate}=true" for gate in ("SecondaryNetwork", "BGPPolicy", "L7NetworkPolicy"))
     settings = ("trafficEncryptionMode=ipsec", "agent.extraConfig.protectNFTables=true", *gates)
-    found = rendered(",".join(settings), given)
+    scraped = ("monitoring.podMonitor.scrapeAgentsUnverified=true", "agent.enablePrometheusMetrics=true")
+    found = rendered(",".join((*settings, *scraped)), given)
     assert found["Secret/antrea-ipsec"]["data"]["psk"]
     assert unheeded(marks, found, "antrea-config") == ["ipsec.psk"], "which is nowhere in the clear"
     assert not re.findall("host-lib-modules|SYS_MODULE|portmap|bandwidth", json.dumps(found))

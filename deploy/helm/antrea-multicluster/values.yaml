@@ -26,6 +26,10 @@ webhook:
 leaderElection:
   leaseDuration: 3s
 
+monitoring:
+  # A PodMonitor for the Prometheus Operator. It needs metrics.bindAddress: see docs/operations/monitoring.md.
+  podMonitor: {enable: false, labels: {}, interval: ""}
+
 hostNetwork: true
 priorityClassName: ""
 nodeSelector: {kubernetes.io/os: linux}

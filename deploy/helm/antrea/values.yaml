@@ -109,9 +109,17 @@ tlsCipherSuites: ""
 tlsMinVersion: ""
 clientCAFile: ""
 
-# -- (antrea-py) Alerts and dashboard: docs/operations/monitoring.md
+# -- (antrea-py) Scraping, alerts and dashboard: docs/operations/monitoring.md
 
 monitoring:
+  # PodMonitors for the Prometheus Operator, in kube-system, with a token that may only get /metrics.
+  podMonitor:
+    enable: false
+    labels: {}
+    interval: "" # default: that of Prometheus
+    # Required with enable, because Prometheus cannot verify the agents' certificates. false: scrape only controllers.
+    scrapeAgentsUnverified: null
+  # The Namespace of the alerts and the dashboard.
   namespace: kube-system
   # A PrometheusRule for the Prometheus Operator. Alerts link to the manual's folder at docsURL.
   alerts: {enable: false, labels: {}, docsURL: ""}

@@ -93,6 +93,12 @@ flowAggregator:
   # (antrea-py) Names and values, such as AWS_ENDPOINT_URL.
   extraEnv: {}
 
+# -- (antrea-py) Scraping: docs/operations/monitoring.md
+
+monitoring:
+  # A PodMonitor for the Prometheus Operator, with a token that may only get /metrics.
+  podMonitor: {enable: false, labels: {}, interval: ""}
+
 # -- No effect in antrea-py. Helm warns if you change these.
 
 antreaNamespace: kube-system

@@ -38,6 +38,17 @@
   {{- $_ := set . "containerPort" (get $ports .name | int) }}
 {{- end }}
 
+{{- if ((.Values.monitoring).podMonitor).enable }}
+  {{- $address := $config.metrics.bindAddress }}
+  {{- if not (regexMatch `^(0\.0\.0\.0|\[::\])?:[1-9][0-9]*$` $address) }}
+    {{- fail "monitoring.podMonitor needs a port on all addresses: set metrics.bindAddress, for example to :8081. That port has no TLS and no authentication" }}
+  {{- end }}
+  {{- $port := dict "name" "metrics" "containerPort" (splitList ":" $address | last | int) "protocol" "TCP" }}
+  {{- $_ := set $container "ports" (append $container.ports $port) }}
+  {{- $monitor := dict "name" "antrea-mc-controller" "namespace" .Release.Namespace "app" "antrea" "job" "antrea-mc-controller" }}
+  {{- include "monitoring.podMonitor" (merge $monitor (dict "port" "metrics" "values" .Values.monitoring.podMonitor)) }}
+{{- end }}
+
 {{- range $objects }}
   {{- if eq .kind "Namespace" }}
     {{- $_ := set .metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}

@@ -17,6 +17,7 @@
 - {"path": ["webhooks", "labelsMutator"], "defaults": {"enable": false}}
 - {"path": ["flowExporter"], "defaults": {"enable": false, "flowCollectorAddr": "flow-aggregator/flow-aggregator:4739:tls", "flowPollInterval": "5s", "activeFlowExportTimeout": "5s", "idleFlowExportTimeout": "15s", "protocolFilter": null, "domainNames": false}}
 - {"path": ["monitoring"], "defaults": {"namespace": "kube-system"}}
+- {"path": ["monitoring", "podMonitor"], "defaults": {"enable": false, "labels": {}, "interval": "", "scrapeAgentsUnverified": null}}
 - {"path": ["monitoring", "alerts"], "defaults": {"enable": false, "labels": {}, "docsURL": ""}}
 - {"path": ["monitoring", "dashboard"], "defaults": {"enable": false, "labels": {}}}
 - {"path": ["agent"], "defaults": {"apiPort": 10350, "clusterPort": 10351, "controllerHeartbeatTimeout": "500ms", "enablePrometheusMetrics": true, "extraConfig": {}, "podAnnotations": {}, "podLabels": {}, "nodeSelector": {"kubernetes.io/os": "linux"}, "tolerations": [{"key": "CriticalAddonsOnly", "operator": "Exists"}, {"effect": "NoSchedule", "operator": "Exists"}, {"effect": "NoExecute", "operator": "Exists"}], "affinity": {}, "priorityClassName": "system-node-critical", "dnsPolicy": "", "updateStrategy": {"type": "RollingUpdate"}, "extraVolumes": [], "dontLoadKernelModules": false, "kubeletRootDir": "/var/lib/kubelet"}}

@@ -15,4 +15,6 @@
 - {"path": ["autoscaling"], "defaults": {"enable": false, "minReplicas": 1, "maxReplicas": 10}}
 - {"path": ["autoscaling", "cpu"], "defaults": {"averageUtilization": 70}}
 - {"path": ["flowAggregator"], "defaults": {"resources": {"requests": {"cpu": "200m", "memory": "512Mi"}}, "securityContext": {}, "extraEnv": {}}}
+- {"path": ["monitoring"], "defaults": {}}
+- {"path": ["monitoring", "podMonitor"], "defaults": {"enable": false, "labels": {}, "interval": ""}}
 - {"path": ["testing"], "defaults": {"coverage": false}}
