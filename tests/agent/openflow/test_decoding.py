@@ -48,6 +48,7 @@ MESSAGES = [
     msg.message(msg.MULTIPART_REPLY, 5, struct.pack("!HH4x", 1, 1) + b"".join(map(described, FLOWS))),
     msg.message(msg.BUNDLE_CONTROL, 6, struct.pack("!IHH", 7, 5, 3)),
     msg.message(77, 7, b"what is this"),
+    msg.message(msg.REQUEST_FORWARD, 8, msg.meter_mod(9, msg.METER_ADD, msg.Meter(1, 2, 3))),
 ]
 
 
@@ -55,8 +56,9 @@ def test_each_kind_has_its_event() -> None:
     received = Stream().receive(b"".join(MESSAGES))
     assert [type(event).__name__ for event in received] == [
         "Hello", "EchoRequest", "BarrierReply", "ErrorMessage", "MultipartReply", "BundleReply", "Unknown",
+        "RequestForward",
     ]  # fmt: skip
-    assert [event.xid for event in received] == [1, 2, 3, 4, 5, 6, 7]
+    assert [event.xid for event in received] == [1, 2, 3, 4, 5, 6, 7, 8]
     assert str(received[3]) == "flow-mod failed: the table is full (5,1)"
 
 

@@ -181,6 +181,29 @@ async def test_a_flow_monitor_sees_what_others_do(ovs: OpenVSwitch, connection: 
     assert (second.event, second.table) == ("removed", 3)
 
 
+def test_ovs_ofctl_reads_the_subscriptions_to_changes(ovs: OpenVSwitch) -> None:
+    forwarding = ovs.ofctl("ofp-print", msg.forward_requests(1).hex())
+    assert "REQUESTFORWARD: group_mod_request meter_mod_request" in forwarding.partition("secondary")[0]
+    monitors = ovs.ofctl("ofp-print", msg.table_monitors_request(1, (0, 7)).hex()).splitlines()[1:]
+    assert [line.strip() for line in monitors] == [
+        f"id={n} flags=add,delete,modify table={n}" for n in (0, 7)
+    ]
+
+
+async def test_group_and_meter_changes_of_others_are_forwarded(
+    ovs: OpenVSwitch, connection: Connection
+) -> None:
+    forwarded: list[e.Event] = []
+    connection.on(e.RequestForward, forwarded.append)
+    connection.send(msg.forward_requests(connection.next_xid()))
+    connection.send(msg.meter_mod(connection.next_xid(), msg.METER_ADD, msg.Meter(77, 1, 1)))
+    await connection.barrier()
+    ovs.ofctl("del-groups", ovs.bridge(BRIDGE))
+    ovs.ofctl("del-meter", ovs.bridge(BRIDGE), "meter=77")
+    await connection.barrier()
+    assert forwarded == [e.RequestForward(0, msg.GROUP_MOD), e.RequestForward(0, msg.METER_MOD)]
+
+
 async def test_ports(ovs: OpenVSwitch, connection: Connection) -> None:
     (part,) = await connection.multipart(Multipart.PORT_DESC, b"\xff\xff\xff\xff" + bytes(4))
     assert [(port.number, port.name) for port in descriptions.ports(part)] == [(a.LOCAL, BRIDGE)]

@@ -141,6 +141,12 @@ class PortStatus(Event, frozen=True):
     port: Port
 
 
+class RequestForward(Event, frozen=True):
+    """Another client's request, which OVS has applied. ``kind`` is GROUP_MOD or METER_MOD."""
+
+    kind: int
+
+
 class Unknown(Event, frozen=True):
     """A message of an unsupported type, kept so that it does not disappear silently."""
 
@@ -230,5 +236,6 @@ _DECODERS: dict[int, Callable[[int, bytes], Event]] = {
     m.MULTIPART_REPLY: _multipart,
     m.BARRIER_REPLY: lambda xid, body: BarrierReply(xid),
     m.ROLE_REPLY: lambda xid, body: RoleReply(xid, *struct.unpack_from("!IxxxxQ", body)),
+    m.REQUEST_FORWARD: lambda xid, body: RequestForward(xid, body[1]),
     m.BUNDLE_CONTROL: _bundle,
 }

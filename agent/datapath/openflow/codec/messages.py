@@ -21,7 +21,7 @@ GET_CONFIG_REQUEST, GET_CONFIG_REPLY, SET_CONFIG, PACKET_IN, FLOW_REMOVED, PORT_
 FLOW_MOD, GROUP_MOD, PORT_MOD, TABLE_MOD, MULTIPART_REQUEST, MULTIPART_REPLY = range(14, 20)
 BARRIER_REQUEST, BARRIER_REPLY = 20, 21
 ROLE_REQUEST, ROLE_REPLY, GET_ASYNC_REQUEST, GET_ASYNC_REPLY, SET_ASYNC, METER_MOD = range(24, 30)
-BUNDLE_CONTROL, BUNDLE_ADD = 33, 34
+REQUEST_FORWARD, BUNDLE_CONTROL, BUNDLE_ADD = 32, 33, 34
 
 NX_SET_PACKET_IN_FORMAT, NX_SET_CONTROLLER_ID, NX_RESUME, NX_PACKET_IN2 = 16, 20, 28, 30
 
@@ -112,6 +112,11 @@ def role_request(xid: int, role: int, generation: int = 0) -> bytes:
 def set_async(xid: int, masks: Iterable[tuple[int, int]]) -> bytes:
     """Subscribe to asynchronous messages. ``masks`` holds (property, bit mask of reasons) pairs."""
     return message(SET_ASYNC, xid, b"".join(struct.pack("!HHI", kind, 8, mask) for kind, mask in masks))
+
+
+def forward_requests(xid: int) -> bytes:
+    """Subscribe to the group-mods and meter-mods of other clients. Other subscriptions stay as they are."""
+    return set_async(xid, [(11, 0b11)])  # OFPACPT_REQUESTFORWARD_MASTER, which includes the role "equal"
 
 
 def experimenter(xid: int, subtype: int, body: bytes) -> bytes:
@@ -345,5 +350,15 @@ MONITOR_INITIAL, MONITOR_ADD, MONITOR_REMOVED, MONITOR_MODIFY, MONITOR_INSTRUCTI
 
 def flow_monitor_request(xid: int, monitor: int, table: int = ALL_TABLES, flags: int = 30) -> bytes:
     """Subscribe to flow changes made by any client, in one table or all."""
-    head = struct.pack("!IIIHBB", monitor, a.ANY, a.ANY, flags, table, 0)
-    return multipart_request(xid, Multipart.FLOW_MONITOR, head + match_field(b""))
+    return multipart_request(xid, Multipart.FLOW_MONITOR, _flow_monitor(monitor, table, flags))
+
+
+def table_monitors_request(xid: int, tables: Iterable[int]) -> bytes:
+    """Subscribe to flow changes in each of ``tables``. The updates have no instructions."""
+    flags = MONITOR_ADD | MONITOR_REMOVED | MONITOR_MODIFY
+    body = b"".join(_flow_monitor(table, table, flags) for table in tables)
+    return multipart_request(xid, Multipart.FLOW_MONITOR, body)
+
+
+def _flow_monitor(monitor: int, table: int, flags: int) -> bytes:
+    return struct.pack("!IIIHBB", monitor, a.ANY, a.ANY, flags, table, 0) + match_field(b"")
