@@ -22,17 +22,17 @@ from typing import Any
 
 from pyroute2 import IPRoute
 
+from agent.datapath import fixed_flows
 from agent.datapath.openflow.codec import actions as a
-from agent.datapath.openflow.codec import descriptions
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
-from agent.datapath.openflow.codec.messages import FlowCommand, flow_desc_request, flow_mod
 from agent.datapath.openflow.connection import Connection, OpenFlowError
 from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import PROTOCOLS, OVSBridge
 from agent.datapath.ovs.database import Database, DatabaseError
 from agent.datapath.pipeline import unixctl
+from agent.datapath.repairs import Repairs
 from agent.host.gateway import configure_gateway, link_index, write_settings
 from agent.host.hostrules import UNDERLAY as DEVICE
 from agent.host.hostwatch import HostSubscription
@@ -83,6 +83,7 @@ class Underlay:
         self._node = node
         self._database = database
         self._bridge = OVSBridge(database, DEVICE, datapath_type="netdev")
+        self.repairs = Repairs(DEVICE)
         self._netlink = netlink
         self._tunnels = Tunnels(tunnel_type, tunnel_port)
         self._table = Table(TABLE)
@@ -139,9 +140,12 @@ class Underlay:
     # Reconciliation.
 
     async def run(self) -> None:
-        """Run the reconcile loop until cancelled."""
+        """Run the reconcile loop, and repair the bridge's flows, until cancelled."""
         await self._netlink.watch.start()
-        await self._loop.run()
+        socket, wanted = self._bridge.management_socket, flows(self._node.transport_ips)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._loop.run())
+            group.create_task(fixed_flows.keep_installed(socket, wanted, self.repairs))
 
     async def _sync(self) -> None:
         if not await self.reconcile():
@@ -242,13 +246,7 @@ class Underlay:
             raise unixctl.UnixctlError(f"no vswitchd runs in {self._database.run_dir}")
         connection = await Connection.open(self._bridge.management_socket)
         try:
-            xid = connection.next_xid()
-            parts = await connection.collect(xid, flow_desc_request(xid))
-            there = {flow.key: flow for part in parts for flow in descriptions.flows(part)}
-            for flow in flows(self._node.transport_ips):
-                if flow.key not in there or not flow.same_as(there[flow.key]):
-                    connection.send(flow_mod(connection.next_xid(), FlowCommand.ADD, flow.key, flow.body))
-            await connection.barrier()
+            await fixed_flows.install(connection, flows(self._node.transport_ips))
         finally:
             await connection.close()
         for version in self._versions:

@@ -23,6 +23,7 @@
     group_meter_state  desired and installed groups and meters
     installer          sends the difference between desired and installed flows
     programmer         the API for flow owners; the connection, commits and resyncs
+    drift              detects changes by other programs
     results            commit results
     restoration        the recovery sequence after an ovs-vswitchd restart
     conntrack          conntrack snapshots and their restoration (userspace datapath)

@@ -74,6 +74,10 @@ class GroupMeterState(Generic[T]):
         self._touched = {*self._wanted, *self._there}
         self._superfluous.clear()
 
+    def differs_from(self, dumped: Iterable[T]) -> bool:
+        """Return whether a dump from the switch differs from the installed state."""
+        return self._there != {thing.number: thing for thing in dumped}
+
     def is_there(self, number: int) -> bool:
         return number in self._there
 

@@ -20,7 +20,7 @@ from agent.datapath.openflow.codec.flow import KEY_LENGTH, Flow, conjunctions
 from agent.datapath.openflow.codec.match import canonical
 from agent.datapath.openflow.codec.messages import FlowCommand, Group, Meter
 from agent.datapath.openflow.connection import Connection
-from agent.datapath.pipeline import metrics
+from agent.datapath.pipeline import drift, metrics
 from agent.datapath.pipeline.building import MISS
 from agent.datapath.pipeline.cookies import ROUND_SHIFT
 from agent.datapath.pipeline.desired import Desired
@@ -74,6 +74,20 @@ class Installer:
                 ]
             found += flows
         return found
+
+    async def changed_parts(self, connection: Connection, found: list[Flow]) -> set[str]:
+        """Name the parts of the switch that differ from the installed state, given its dump ``found``."""
+        tables = await drift.changed_tables(self.installed, found, self._layout.learned)
+        parts = {f"table {self._layout.names.get(number, number)}" for number in tables}
+        if self._groups.differs_from(
+            await _dump_entries(connection, m.group_desc_request, descriptions.groups)
+        ):
+            parts.add("groups")
+        if self._meters.differs_from(
+            await _dump_entries(connection, m.meter_config_request, descriptions.meters)
+        ):
+            parts.add("meters")
+        return parts
 
     async def apply_difference(
         self, connection: Connection, found: list[Flow], keep: Sequence[Flow] = ()

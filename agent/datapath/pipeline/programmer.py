@@ -31,11 +31,11 @@ from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.codec.messages import Group, Meter, Multipart
 from agent.datapath.openflow.connection import Connection, ConnectionLost, OpenFlowError, SwitchError
 from agent.datapath.openflow.packetins import CONTROLLER_ID, PacketIns
-from agent.datapath.pipeline import drift
 from agent.datapath.pipeline.building import Builder
 from agent.datapath.pipeline.cache import DatapathCache
 from agent.datapath.pipeline.cookies import ROUND_FILE, ROUND_SHIFT, Category, cookie, load_round
 from agent.datapath.pipeline.desired import Desired
+from agent.datapath.pipeline.drift import DriftDetector
 from agent.datapath.pipeline.entry import entry_flows
 from agent.datapath.pipeline.group_meter_state import GroupMeterState
 from agent.datapath.pipeline.installer import Installer
@@ -44,13 +44,17 @@ from agent.datapath.pipeline.results import CommitResult, FlowFailure, Programme
 from agent.datapath.pipeline.revalidation import Revalidation
 from agent.datapath.pipeline.tables import DECLARED, Layout, Table
 from agent.datapath.pipeline.unixctl import control_socket
+from agent.datapath.repairs import Repairs
 from agent.net.model import NodeConfig
+from runtime.loopclock import loop_time
 from runtime.timeouts import wait_for
 
 log = logging.getLogger(__name__)
 
 FIRST_RETRY, LAST_RETRY = 0.002, 1.0  # seconds between attempts to reach vswitchd
-LOOK = 2.0  # seconds between checks for external flow changes
+LOOK = 2.0  # seconds between checks for changes by other programs
+REPAIR_SHARE = 0.2  # of the time, at most, in which repairs delay commits
+LONGEST_PAUSE = 30.0  # seconds between two repairs
 READY_TIMEOUT = 15.0  # seconds that a commit waits for a disconnected switch
 ENTRY = "pipeline"
 
@@ -79,6 +83,7 @@ class FlowProgrammer:
         self.layout = Layout.for_node(node)
         self.round = load_round(run_dir / ROUND_FILE, self.layout.fingerprint, last_round)
         self.restoration = Restoration(unixctl if node.userspace_datapath else None, run_dir)
+        self.repairs = Repairs(Path(socket).stem)
         self._cache = DatapathCache(self.restoration.control) if node.userspace_datapath and unixctl else None
         control = partial(control_socket, Path(unixctl or Path(socket).parent))
         self._revalidation = Revalidation(control, self._wake_revalidators)
@@ -249,6 +254,8 @@ class FlowProgrammer:
         self._connection = connection
         if self._packet_ins is not None:
             self._packet_ins.attach(connection)
+        detector = DriftDetector(connection, self.layout)
+        await detector.start()
         if self._synchronized:
             await self._restore(connection)
             self._ready.set()
@@ -259,33 +266,30 @@ class FlowProgrammer:
         self._ready.set()
         if not first.done():
             first.set_result(None)
+        spent = 0.0
         while True:
             with suppress(TimeoutError):
-                async with asyncio.timeout(LOOK):
+                async with asyncio.timeout(max(LOOK, min(spent / REPAIR_SHARE, LONGEST_PAUSE))):
                     log.warning("lost the flow connection: %s", await connection.lost())
                     return
-            await self._look(connection)
+            if self._synchronized:
+                async with self._lock:
+                    began = loop_time()
+                    await self._repair(connection, detector)
+                    spent = loop_time() - began
 
-    async def _look(self, connection: Connection) -> None:
-        """Repair flows that another process added or deleted. Skipped until the desired state is complete."""
-        if not self._synchronized or self.has_unclaimed:
-            return
-        async with self._lock:
-            try:
-                surplus = await drift.surplus(connection, self.layout, self._installer.installed)
-            except ConnectionLost:
-                return  # the connection finds out whether the switch is only slow
-            if not surplus:
+    async def _repair(self, connection: Connection, detector: DriftDetector) -> None:
+        """Undo the changes that another program has made to flows, groups and meters."""
+        installer = self._installer
+        try:
+            if not await detector.check(installer.installed):
                 return
-            log.warning(
-                "Another process has changed the flows of %s, %d are %s: repairing them",
-                self.socket, abs(surplus), "too many" if surplus > 0 else "missing",
-            )  # fmt: skip
-            found = await self._installer.dump(connection)
-            log.info(
-                "Repaired the flows: %s",
-                await self._in_effect(await self._installer.apply_difference(connection, found)),
-            )
+        except ConnectionLost:
+            return  # the connection finds out whether the switch is only slow
+        found = await installer.dump(connection)
+        if parts := await installer.changed_parts(connection, found):
+            await self._in_effect(await installer.apply_difference(connection, found))
+            self.repairs.record(parts)
 
     async def _restore(self, connection: Connection) -> None:
         """Restore the switch's state after a reconnect, in an order that lets no denied traffic pass."""

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
 
+from agent.datapath import fixed_flows
+from agent.datapath.openflow.connection import Connection
 from agent.datapath.ovs.database import Database, DatabaseError
-from agent.datapath.underlay import DEVICE, Underlay, remove_underlay
+from agent.datapath.underlay import DEVICE, Underlay, flows, remove_underlay
 from agent.host import nft
 from agent.host.netlink import Netlink
 from tests.agent.pipeline.nodes import DUAL, ip
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.podnet import inside
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
@@ -107,3 +111,33 @@ async def test_a_removal_that_was_cut_off_is_finished(
     if failed:  # as its supervisor does
         await remove_underlay(database)
     assert DEVICE not in ovs.namespace.run("nft", "list", "tables") + ovs.vsctl("list-br")
+
+
+async def test_changed_flows_are_restored_and_reported(
+    ovs: OpenVSwitch, underlay: Underlay, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fixed_flows, "PAUSE", 0.01)
+    bridge, repaired = ovs.bridge(DEVICE), []
+    underlay.repairs.listeners.append(lambda *repair: repaired.append(repair))
+
+    def dump() -> list[str]:
+        return sorted(ovs.ofctl("--no-stats", "dump-flows", bridge).splitlines())
+
+    before = dump()
+    ovs.ofctl("add-flow", bridge, "priority=99,actions=drop")
+    socket, wanted = Path(bridge.removeprefix("unix:")), flows(DUAL.transport_ips)
+    task = asyncio.create_task(fixed_flows.keep_installed(socket, wanted, underlay.repairs))
+    try:
+        await eventually(dump, equals=before)
+        for count, (command, *change) in enumerate(
+            (("mod-flows", "arp,actions=drop"), ("add-flow", "priority=99,actions=drop"), ("del-flows",)), 1
+        ):
+            ovs.ofctl(command, bridge, *change)
+            await eventually(lambda: repaired, equals=[(DEVICE, {"table 0"})] * count)
+            assert dump() == before
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    connection = await Connection.open(socket)
+    assert await fixed_flows.install(connection, wanted) == set()
+    await connection.close()

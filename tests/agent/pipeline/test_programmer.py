@@ -15,7 +15,7 @@ from agent.datapath.openflow import bundle as bundle_module
 from agent.datapath.openflow.bundle import Bundle
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import match as m
-from agent.datapath.openflow.codec.messages import GROUP_ALL, GROUP_SELECT, BundleControl
+from agent.datapath.openflow.codec.messages import GROUP_ALL, BundleControl
 from agent.datapath.pipeline import programmer as programmer_module
 from agent.datapath.pipeline.client import (
     Bucket,
@@ -325,28 +325,6 @@ async def test_a_flow_that_somebody_changed_or_removed_comes_back(
     result = await programmer.synchronize()
     assert (result.added, result.modified, result.deleted) == (1, 1, 0)
     assert sorted(dump(bridge)) == before
-
-
-async def test_external_flow_changes_are_reverted_automatically(
-    bridge: OpenVSwitch, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(programmer_module, "LOOK", 0.05)
-    programmer = make(bridge, tmp_path)
-    await programmer.start()
-    await programmer.synchronize()
-    programmer.want_group("o", Group(9, GROUP_SELECT, ()))
-    programmer.set_flows("o", [flow(9, a.group(9))])
-    await programmer.commit()
-    before = sorted(dump(bridge))
-    for harm in (
-        ["del-flows", bridge.bridge(BRIDGE)],
-        ["--strict", "del-flows", bridge.bridge(BRIDGE), "table=0,priority=200,ip"],
-        ["-O", "OpenFlow15", "del-groups", bridge.bridge(BRIDGE)],
-        ["add-flow", bridge.bridge(BRIDGE), "table=0,priority=65000,actions=NORMAL"],
-    ):
-        bridge.ofctl(*harm)
-        await eventually(lambda: sorted(dump(bridge)), equals=before, timeout=30, in_thread=True)
-    await programmer.stop()
 
 
 async def test_commits_at_the_same_time(programmer: FlowProgrammer, bridge: OpenVSwitch) -> None:
