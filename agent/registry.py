@@ -28,6 +28,7 @@ from agent.features.multicluster.feature import Multicluster
 from agent.features.networkpolicy.feature import NetworkPolicies
 from agent.features.nodelatency.feature import NodeLatencyMonitor
 from agent.features.nodeportlocal.feature import NodePortLocal
+from agent.features.ovshealth.feature import OVSHealth
 from agent.features.packetcapture.feature import PacketCapture
 from agent.features.pathmtu.feature import PathMTU
 from agent.features.peers.feature import Peers
@@ -67,6 +68,7 @@ FEATURES: tuple[type[Feature], ...] = (
     SecondaryNetwork,
     NodeLatencyMonitor,
     PathMTU,
+    OVSHealth,
     PolicyStatistics,
     FlowExporter,
     SupportBundleCollections,

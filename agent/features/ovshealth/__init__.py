@@ -1,0 +1,1 @@
+"""Reports of repaired bridges and of an ovsdb-server that does not respond."""
