@@ -127,7 +127,7 @@ BENCHMARKS = (
         ("10,000 rules", "10,000 priorities", "50,000 priorities", "50,000 CIDRs", "50,000 pods"),
         shares_setup=False,
     ),
-    Benchmark("footprint", slow=("synchronized", "idle", "labels change", "arrive", "restart")),
+    Benchmark("footprint", slow=("synchronized", "idle, each", "labels change", "arrive", "restart")),
     Benchmark("layer7", slow=("HTTP",)),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
     Benchmark("services", slow=("first installation", "restart", "one endpoint")),

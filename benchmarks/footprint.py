@@ -1,7 +1,8 @@
 """Measure an agent's CPU and memory use: ``python -m benchmarks.footprint`` (root, Open vSwitch).
 
 Observes one agent in a two-node lab. CPU time includes its child processes and depends less on the machine's
-load than wall time does. Memory is read after each row.
+load than wall time does. Memory is read after each row. For the idle rows, "OVS ms" is the CPU time of
+ovs-vswitchd.
 
 The Egress rows add two nodes, because a node holds at most 255 Egress IPs. Each Egress has its own IP and
 destination, and selects one of the agent's Pods. They give medians for one change: "mods" counts the
@@ -17,6 +18,7 @@ import statistics
 import time
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from benchmarks import common
@@ -26,7 +28,7 @@ from client.resources import EGRESSES, EXTERNAL_IP_POOLS, PODS
 from lab import apply, pods
 from tests.support.lab import lab_of_checkout
 
-AGENT = f"{NODE}/antrea-agent"
+AGENT, VSWITCHD = f"{NODE}/antrea-agent", f"{NODE}/ovs-vswitchd"
 START = "start, until the switch is synchronized"
 IDLE = "idle, each second"
 LABELS = "a pod's labels change"
@@ -34,9 +36,10 @@ POLICIES = "3,000 policies arrive"
 RESTART = "restart with their 15,000 flows"
 EGRESS_EDITED = "1,000 Egresses: one gets another destination"
 EGRESS_ADDED = "1,000 Egresses: one is added"
-ROWS = (START, IDLE, LABELS, POLICIES, RESTART, EGRESS_EDITED, EGRESS_ADDED)
-COLUMNS = ("row", "CPU ms", "MB", "ms", "mods", "most mods")
-IDLE_SECONDS = 30
+IDLE_LOADED = "idle with 100,000 flows, each second"
+ROWS = (START, IDLE, LABELS, POLICIES, RESTART, IDLE_LOADED, EGRESS_EDITED, EGRESS_ADDED)
+COLUMNS = ("row", "CPU ms", "OVS ms", "MB", "ms", "mods", "most mods")
+IDLE_SECONDS = 60  # includes each periodic resync
 PATIENCE = 600.0
 
 
@@ -58,9 +61,9 @@ def _destination(number: int) -> apply.Document:
 class Footprint(NodeBench):
     has_pods = has_policies = has_egresses = False
 
-    def cpu(self) -> float:
-        """Return the CPU ms that the agent has used since it started."""
-        fields = Path(f"/proc/{self.lab.process(AGENT)['pid']}/stat").read_text().rpartition(")")[2].split()
+    def cpu(self, process: str = AGENT) -> float:
+        """Return the CPU ms that a process has used since it started."""
+        fields = Path(f"/proc/{self.lab.process(process)['pid']}/stat").read_text().rpartition(")")[2].split()
         return 1000 * sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
     async def measure(self, row: str, repeat: int) -> common.Row:
@@ -68,8 +71,11 @@ class Footprint(NodeBench):
             if row in (EGRESS_EDITED, EGRESS_ADDED):
                 return await self.change_egresses(row, repeat) | self.memory(AGENT)
             if row == IDLE:
-                spent = await self.idle(common.size(IDLE_SECONDS, smoke=0.1))
-            elif row == LABELS:
+                return await self.idle_row()
+            if row == IDLE_LOADED:
+                async with self.many_flows(common.size(100_000, smoke=10)):
+                    return await self.idle_row()
+            if row == LABELS:
                 spent = await self.relabel(repeat)
             elif row == POLICIES:
                 spent = await self.add_policies()
@@ -87,6 +93,31 @@ class Footprint(NodeBench):
         while b"has been synchronized" not in tail(log, offset):
             await asyncio.sleep(0.01)
         return self.cpu()
+
+    async def idle_row(self) -> common.Row:
+        await common.pause(5)  # let Open vSwitch finish its work
+        before, began = self.cpu(VSWITCHD), time.monotonic()
+        agent = await self.idle(common.size(IDLE_SECONDS, smoke=0.1))
+        switch = (self.cpu(VSWITCHD) - before) / (time.monotonic() - began)
+        return {"CPU ms": agent, "OVS ms": switch, **self.memory(AGENT)}
+
+    @asynccontextmanager
+    async def many_flows(self, count: int) -> AsyncIterator[None]:
+        """Add policies with 1,000 peers each until the Node has ``count`` more flows; then delete them."""
+        await self.add_pods()
+        before, made = await self.until_quiet(), []
+        for first in range(0, count, 1000):
+            made.append(wide := policy(f"wide-{first}", 80, {"app": "target-0"}))
+            ips = (IPv4Address("10.128.0.0") + 2 * n for n in range(first, min(count, first + 1000)))
+            wide["spec"]["ingress"][0]["from"] = [{"ipBlock": {"cidr": f"{ip}/32"}} for ip in ips]
+            await self.client.create(self.policies, wide)
+        while await self.until_quiet() < before + count:
+            pass
+        yield
+        for wide in made:
+            await self.client.delete(f"{self.policies}/{wide['metadata']['name']}")
+        while await self.until_quiet() >= before + min(count, 1000):
+            pass
 
     async def idle(self, seconds: float = IDLE_SECONDS) -> float:
         await common.pause(5)  # let startup work finish
