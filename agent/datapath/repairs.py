@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterator
 
 from runtime import health, log
 from runtime.loopclock import loop_time
+from runtime.text import abbreviate
 
 logger = log.get(__name__)
 
@@ -24,7 +25,9 @@ class Repairs:
 
     def record(self, parts: Collection[str]) -> None:
         """Record a repair of ``parts``, such as "groups" or "table Output"."""
-        logger.warning("Another process has changed %s (%s): restored it", self.bridge, summarize(parts))
+        logger.warning(
+            "Another process has changed %s (%s): restored it", self.bridge, abbreviate(sorted(parts))
+        )
         now = loop_time()
         if now - self._last > QUIET:
             self._first, self._count = now, 0
@@ -43,8 +46,3 @@ class Repairs:
                 "Stop the script or OpenFlow controller that changes the bridge. "
                 "The Node's OpenFlowStateRepaired Events name the tables.",
             )
-
-
-def summarize(parts: Collection[str], most: int = 5) -> str:
-    shown = ", ".join(sorted(parts)[:most])
-    return shown if len(parts) <= most else f"{shown} and {len(parts) - most} more"

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from agent.datapath.repairs import QUIET, Repairs, summarize
+from agent.datapath.repairs import QUIET, Repairs
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 
@@ -24,8 +24,3 @@ async def test_finding_needs_repeated_repairs_for_a_minute(gaps: tuple[float, ..
     assert ["br-int" in finding.cause for finding in repairs.findings()] == [True] * reported
     await asyncio.sleep(QUIET + 1)
     assert list(repairs.findings()) == []
-
-
-def test_summary_is_bounded() -> None:
-    assert summarize({"meters", "groups"}) == "groups, meters"
-    assert summarize(set("abcdefg")) == "a, b, c, d, e and 2 more"

@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.problems import Problem, ProblemReporter
-from agent.datapath.repairs import summarize
 from agent.features.ovshealth.ovsdb import OVSDBProbe
 from runtime import health
 from runtime.tasks import Supervisor
+from runtime.text import abbreviate
 from runtime.workqueue import ReconcileLoop
 
 EVENT_INTERVAL = 60.0  # seconds; the next Event of a bridge covers all repairs in this time
@@ -51,7 +51,8 @@ class OVSHealth(Feature):
         node = self.agent.node.name
         repaired, self._unreported = self._unreported, {}
         notes = [
-            f"Another program changed the bridge {bridge} ({summarize(parts)}). The agent undid the change."
+            f"Another program changed the bridge {bridge} ({abbreviate(sorted(parts))}). "
+            "The agent undid the change."
             for bridge, parts in repaired.items()
         ]
         self._events.update(set())  # so that the same repair is a new Event
