@@ -20,6 +20,7 @@ from agent.features.encryption.wireguard.feature import WireGuard
 from agent.features.externalnode.feature import ExternalNode
 from agent.features.flowexport.feature import FlowExporter
 from agent.features.hostnetwork.feature import HostNetwork
+from agent.features.hosttables.feature import HostTables
 from agent.features.labelidentity.feature import LabelIdentities
 from agent.features.layer7.feature import Layer7
 from agent.features.localapi.feature import LocalAPI
@@ -58,6 +59,7 @@ FEATURES: tuple[type[Feature], ...] = (
     IPsec,
     AntreaProxy,
     ConntrackSettings,
+    HostTables,
     Egress,
     Multicast,
     Multicluster,

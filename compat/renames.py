@@ -470,7 +470,10 @@ NAMES: dict[str, dict[str, str]] = {
     "agent.features.encryption.guard": {"PORTS": "agent.net.wellknown:TUNNEL_PORTS"},
     "agent.features.encryption.ipsec.ports": {"Wanted": "DesiredPort"},
     "agent.features.externalnode.control_plane_bypass": {"Lifelines": "ControlPlaneBypass"},
-    "agent.features.flowexport.metrics": {"Losses.tell": "log_pending"},
+    "agent.features.flowexport.metrics": {
+        "Losses.tell": "log_pending",
+        **_moved("agent.features.hosttables.conntrack", "MAXIMUM TOTAL"),
+    },
     "agent.features.flowexport.places": {"Places": "AddressClassifier", "Place": "AddressKind"},
     "agent.features.layer7": {
         "TARGET": "agent.core.suricata:TARGET",

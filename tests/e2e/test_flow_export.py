@@ -447,8 +447,8 @@ def test_metrics(lab: Lab, world: World, collector: Collector) -> None:
     text = agent_get(lab, "node-1", "/metrics")
     assert monitoring.missing_metrics("agent", text) == set()
     found = dict(re.findall(r"^antrea_agent_(\S+) (.*)", text, re.M))
-    ours, total, most = (float(found[f"conntrack_{n}_connection_count"]) for n in ("antrea", "total", "max"))
-    assert 0 < min(ours, total) < most
+    ours, most = (float(found[f"conntrack_{n}_connection_count"]) for n in ("antrea", "max"))
+    assert 0 < ours < most
     assert float(found["conntrack_poll_cycle_duration_seconds_count"]) > 0
     assert float(found['flow_records_sent_total{destination="tests"}']) > 0
     assert found['flow_collector_connected{destination="tests"}'] == "1.0"

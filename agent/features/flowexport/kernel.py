@@ -15,12 +15,11 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import chain, combinations, islice
-from pathlib import Path
 from typing import Any
 
 from agent.config.flowexport import PROTOCOLS
 from agent.datapath.pipeline.registers import ASLEEP_MARK, SNAT_ZONE, TURN_MARK, ZONE
-from agent.features.flowexport import clock, entries, metrics
+from agent.features.flowexport import clock, entries
 from agent.features.flowexport.connection import Connection, Way
 from agent.features.flowexport.entries import ASSURED, LENGTHS, TCP_STATES, Shape
 from agent.features.flowexport.shards import SHARDS, Sharded
@@ -40,9 +39,7 @@ MANY = 2_000  # with fewer connections, every poll lists the idle ones too
 _BITS = [1 << bit for bit in range(TURN_MARK.last + 1 - TURN_MARK.first)]
 TURNS = tuple(map(sum, combinations(_BITS, 2)))[:16]  # values of TURN_MARK; none has all bits of another
 _BATCH = 256
-_MAXIMUM = Path("/proc/sys/net/netfilter/nf_conntrack_max")
 _OURS = tuple(attribute(conntrack.ZONE, zone.to_bytes(2)) for zone in ZONE.values())
-_COUNT = _MAXIMUM.with_name("nf_conntrack_count")
 _TURN_MASK, _FIRST_TURN = TURN_MARK.mask, TURN_MARK.first  # the highest bits of the mark
 _AWAKE = 0
 _KNOWN_TURNS = frozenset((_AWAKE, *TURNS))
@@ -132,8 +129,6 @@ class KernelConntrack:
         before, self._problems = self._problems, write_settings(SETTINGS)
         for key in self._problems.keys() - before.keys():
             logger.warning("Flow records lack counts or exact times: %s", self._problems[key])
-        metrics.MAXIMUM.set(int(_MAXIMUM.read_text()))
-        metrics.TOTAL.set(int(_COUNT.read_text()))
 
     async def _put_to_sleep(self, calm: list[bytes], turn: int, pace: Pace) -> None:
         chosen = iter(calm)

@@ -22,13 +22,9 @@ def _counter(name: str, text: str, label: str) -> Counter:
     return counter(f"antrea_agent_{name}", text, label)
 
 
-TOTAL = _gauge("conntrack_total_connection_count", "All conntrack entries, as polled by the flow exporter.")
 OURS = _gauge(
     "conntrack_antrea_connection_count",
     "Conntrack entries in Antrea's zones, as polled by the flow exporter.",
-)
-MAXIMUM = _gauge(
-    "conntrack_max_connection_count", "Maximum size of the conntrack table, as polled by the flow exporter."
 )
 DENIED = _gauge(
     "denied_connection_count",

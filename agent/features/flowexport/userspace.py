@@ -11,7 +11,6 @@ from pathlib import Path
 
 from agent.datapath.pipeline import conntrack_dump, unixctl
 from agent.datapath.pipeline.registers import SNAT_ZONE, ZONE
-from agent.features.flowexport import metrics
 from agent.features.flowexport.connection import Connection, Way
 from agent.features.flowexport.counters import Counter, Counters
 from agent.features.flowexport.shards import SHARDS, Sharded
@@ -43,12 +42,11 @@ class UserspaceConntrack:
         counters = await self._counters.read()
         changed: list[_Change] = []
         masked: dict[Way, tuple[Way, Way]] = {}
-        total, seen, pace = 0, 0, Pace()
+        seen, pace = 0, Pace()
         async with aclosing(
             unixctl.lines(self._control(), "dpctl/dump-conntrack", unixctl.USERSPACE)
         ) as dump:
             async for lines in dump:
-                total += len(lines)
                 seen += self._read(lines, counters, changed, masked)
                 if pace.due():
                     await pace.yield_to_loop()
@@ -64,10 +62,6 @@ class UserspaceConntrack:
         await self._counters.remove(counters)
         if seen != len(self.known):
             await self._tracker.sweep(self.known, self._poll)
-        metrics.TOTAL.set(total)
-        metrics.MAXIMUM.set(
-            int(await unixctl.call(self._control(), "dpctl/ct-get-maxconns", unixctl.USERSPACE))
-        )
 
     def _read(
         self,
