@@ -28,12 +28,12 @@ from apis.antrea.ippools import NAMESPACE_LIMIT, POOLS, StatefulSetOwner
 from client import kubeconfig
 from client.errors import ConnectionFailed
 from client.ippools import read_pool
-from client.resources import IP_POOLS, PODS, STATEFUL_SETS
+from client.resources import IP_POOLS, NAMESPACES, PODS, STATEFUL_SETS
 from client.rest import MERGE_PATCH, RestClient
 from controller.core.informers.watches import Watches
 from controller.features.antreaipam.caches import Caches
 from controller.features.antreaipam.reconciler import PoolReconciler
-from runtime import metrics
+from runtime import health, metrics
 from runtime.errors import ConfigurationError
 from tests.controller.control_plane import ControlPlane
 from tests.deploy.monitoring import missing_metrics
@@ -379,3 +379,28 @@ async def test_only_the_feature_classes_are_imported_without_the_gate() -> None:
     loaded = {name.rpartition(b".")[2] for name in modules if b".antreaipam." in name}
     assert loaded == {b"feature", b"conversion"}  # conversion webhooks are always served
     assert b"agent.core.ippools" not in modules
+
+
+@pytest.mark.daemons
+async def test_full_pool_is_a_failure_until_its_users_have_another(cluster: Cluster) -> None:
+    def findings() -> list[tuple[str, str]]:
+        return [(each.severity, each.cause) for each in health.findings() if "IPPool crowded" in each.cause]
+
+    namespace = {"name": "crowd", "annotations": {POOLS: "crowded"}}
+    await cluster.plane.create(
+        ip_pool("crowded", "10.9.1.2", 10, "10.9.1.1/24"),
+        ip_pool("roomy", "10.9.2.2", 10, "10.9.2.1/24"),
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": namespace},
+    )
+    await cluster.plane.create(stateful_set("db", 9, namespace="crowd"))
+    task = asyncio.create_task(cluster.run_controller())
+    try:
+        await eventually(findings, equals=[("warning", "The IPPool crowded is nearly full.")])
+        await cluster.plane.create(stateful_set("cache", 1, namespace="crowd"))
+        full = "The IPPool crowded is full, so new Pods get no address from it."
+        await eventually(findings, equals=[("failure", full)])
+        both = {"metadata": {"annotations": {POOLS: "crowded,roomy"}}}
+        await cluster.plane.kube.patch(NAMESPACES.path("crowd"), both)
+        await eventually(findings, equals=[])
+    finally:
+        await stop(task)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterator
 from pathlib import Path
 
 from agent.core.cni.attach import PodAttacher
@@ -31,6 +31,7 @@ from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.health import Finding
+from runtime.occupancy import Occupancy, describe
 from runtime.pool_metrics import PoolCollector
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
@@ -69,6 +70,8 @@ class Pods(Feature, CNIProvider):
                 agent.policies.cache.policies.values,
             )
         ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs)
+        self._ipam = ipam
+        self._occupancy = {str(cidr): Occupancy() for cidr in node.pod_cidrs}
         if not node.traffic_mode.chained:
             _POOL_METRICS.usage = ipam.usage
             self.metric_collectors = [_POOL_METRICS]
@@ -104,8 +107,17 @@ class Pods(Feature, CNIProvider):
         self._server.node_problem = self._node_problem
         agent.conditions.append(self._health)
 
-    def findings(self) -> Iterable[Finding]:
-        return hold_findings(self._claims.held)
+    def findings(self) -> Iterator[Finding]:
+        yield from hold_findings(self._claims.held)
+        for cidr, used, total in self._ipam.usage():
+            if severity := self._occupancy[cidr].update(used, total):
+                state = describe(severity, "new Pods cannot start")
+                yield Finding(
+                    "pod-cidr",
+                    f"The Node's Pod CIDR {cidr} {state}. It has {total:,} addresses for Pods.",
+                    "Move Pods to other Nodes, and set the kubelet's maxPods below that number.",
+                    severity,
+                )
 
     def _node_problem(self) -> str | None:
         return self.agent.own_node.problem if self.agent.own_node else None

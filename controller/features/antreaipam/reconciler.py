@@ -24,7 +24,8 @@ from client.resources import IP_POOLS, PODS, STATEFUL_SETS
 from client.rest import RestClient
 from controller.core.informers.inputs import Key
 from controller.features.antreaipam.caches import Caches, StatefulSet, StatefulSetSpec, active_node
-from runtime import log, metrics
+from controller.features.antreaipam.health import PoolHealth
+from runtime import health, log, metrics
 from runtime.pace import paced
 from runtime.workqueue import Retry, WorkQueue
 
@@ -55,6 +56,7 @@ class PoolReconciler:
         self._missing_since: dict[str, dict[PodOwner, float]] = {}  # by pool
         self._confirmed: dict[str, set[PodOwner]] = {}  # by pool; kept so that a retry writes at once
         self._exhausted: set[str] = set()
+        self._health = PoolHealth(caches)
 
     async def run(self) -> None:
         caches = self._caches
@@ -65,6 +67,7 @@ class PoolReconciler:
                 caches.pools.subscribed(lambda key, _old, _new: self._queue.add(key[1])),
                 caches.stateful_sets.subscribed(self._on_owner),
                 caches.namespaces.subscribed(self._on_owner),
+                health.reporting(self._health.findings),
             ):
                 self._queue_all()
                 await self._queue.run()
@@ -102,6 +105,7 @@ class PoolReconciler:
         self._missing_since.pop(name, None)
         self._confirmed.pop(name, None)
         self._exhausted.discard(name)
+        self._health.forget(name)
         for gauge in (USED, AVAILABLE):
             with suppress(KeyError):
                 gauge.remove(name)
@@ -173,6 +177,7 @@ class PoolReconciler:
         USED.labels(pool.name).set(len(pool.entries))
         available = pool.available
         AVAILABLE.labels(pool.name).set(available)
+        self._health.update(pool, available)
         if available:
             self._exhausted.discard(pool.name)
         elif pool.name not in self._exhausted:

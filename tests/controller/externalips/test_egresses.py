@@ -9,6 +9,7 @@ import pytest
 from client.errors import ApiError
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS
 from client.rest import MERGE_PATCH, RestClient
+from runtime import health
 from tests.controller.externalips.cluster import ALLOCATED, FULL, Cluster, assigning, refused
 from tests.support.waiting import API_ERRORS, eventually
 
@@ -228,6 +229,9 @@ async def test_who_waits_gets_one_at_once(cluster: Cluster) -> None:
         await cluster.egress("c", "p")
         await cluster.has("b", "", FULL)
         await cluster.has("c", "", FULL)
+        [finding] = (each for each in health.findings() if each.component == "external-ip-pool")
+        assert finding.severity == "warning"
+        assert finding.cause.startswith("The ExternalIPPool p is full")
         ranges = (await cluster.plane.json(EXTERNAL_IP_POOLS.path("p")))["spec"]["ipRanges"]
         more = [*ranges, {"start": "1.1.1.20", "end": "1.1.1.20"}]
         await cluster.kube.patch(EXTERNAL_IP_POOLS.path("p"), {"spec": {"ipRanges": more}})
@@ -236,6 +240,7 @@ async def test_who_waits_gets_one_at_once(cluster: Cluster) -> None:
         await cluster.kube.delete(EGRESSES.path("a"))
         await cluster.has("c", "1.1.1.1")
         await cluster.usage("p", 2, 2)
+        assert not [each for each in health.findings() if each.component == "external-ip-pool"]
 
 
 async def test_a_usage_that_arrives_late_changes_nothing(cluster: Cluster) -> None:

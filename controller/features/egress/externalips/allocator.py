@@ -75,6 +75,10 @@ class IPAllocator:
         pool = self._pools.get(name)
         return None if pool is None else (pool.total, pool.used)
 
+    def exhausted(self) -> list[str]:
+        """Return the full pools for which an Egress or Service is waiting."""
+        return [name for name in self._waiting if (pool := self._pools.get(name)) and pool.used >= pool.total]
+
     def knows(self, name: str) -> bool:
         return name in self._pools
 

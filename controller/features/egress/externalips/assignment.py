@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import heapq
+from collections.abc import Iterator
 from contextlib import ExitStack
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
@@ -32,7 +33,7 @@ from controller.features.egress.externalips.cache_sync import caught_up
 from controller.features.egress.externalips.egresses import Egresses
 from controller.features.egress.externalips.known_pools import ExternalIPPools, KnownPool, LivePoolReader
 from controller.features.egress.externalips.services import Services
-from runtime import log, metrics
+from runtime import health, log, metrics
 from runtime.backoff import Backoff
 from runtime.features import FeatureGates
 from runtime.pace import SORTED_AT_ONCE, in_order, paced
@@ -111,9 +112,19 @@ class Assignment:
             for table in followed:
                 listening.enter_context(table.subscribed(functools.partial(self._changed, table.resource)))
             await self._begin()
+            listening.enter_context(health.reporting(self._findings))
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._queue.run())
                 group.create_task(self._usages.run())
+
+    def _findings(self) -> Iterator[health.Finding]:
+        for name in self._ledger.exhausted():
+            yield health.Finding(
+                "external-ip-pool",
+                f"The ExternalIPPool {name} is full, and an Egress or Service is waiting for an address.",
+                "Add a range to the pool, or delete the Egresses and Services that no longer need one.",
+                health.Severity.WARNING,
+            )
 
     async def _catch_up(self) -> None:
         pools, egresses, services = self._tables
