@@ -88,7 +88,7 @@ def _egress() -> Schema:
             "assignments": items("State of each entry of `egressIPs`.", record("An address.", assignment)),
             "allocatedIPs": strings("Entries of `egressIPs` that are allocated from their pools."),
             "cloudRefusedIPs": strings("Entries of `egressIPs` that the cloud does not route to their Node."),
-            "conditions": conditions("IPAllocated", "IPAssigned", "Overruled"),
+            "conditions": conditions("IPAllocated", "IPAssigned", "IPConflict", "Overruled"),
         },
     )
     return root(

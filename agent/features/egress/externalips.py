@@ -126,6 +126,7 @@ class ExternalIPs:
         self._unsupported: UnsupportedMode | None = None
         self._egresses: Informer[Egress] = Informer("Egress", read_egress)
         self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
+        self.egresses, self.report_conflicts = self._egresses, self._reporter.report_conflicts
         exceptions = ExceptCIDRs(
             settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses
         )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import EgressProvider, RoutedEncryption, TunnelEncryption
 from agent.features.egress import cleanup, replies
+from agent.features.egress.conflicts import ConflictMonitor
 from agent.features.egress.connections import EgressConnections
 from agent.features.egress.externalips import ExternalIPs
 from agent.features.egress.flows import EgressFlows
@@ -26,7 +27,8 @@ from agent.net.model import IPAddress
 from agent.net.tunnels import Tunnels
 from agent.net.wellknown import GOSSIP_PORT
 from runtime import log
-from runtime.tasks import Supervisor
+from runtime.health import Finding
+from runtime.tasks import OnCrash, Supervisor
 
 logger = log.get(__name__)
 
@@ -92,6 +94,9 @@ class Egress(Feature, EgressProvider):
             host_problem=node.egress_problem,
             programmer=agent.switch.programmer,
         )
+        self._conflicts = ConflictMonitor(
+            netlink, node.transport_ips, host.on_link, self.ips.egresses, self.ips.report_conflicts
+        )
         if self.ips.egress is not None:
             concern.on_change = self.ips.egress.resync_host
             netlink.watch.follow(concern)
@@ -114,6 +119,11 @@ class Egress(Feature, EgressProvider):
 
     def start(self, supervisor: Supervisor) -> None:
         self.ips.start(supervisor)
+        if self.ips.egress is not None:
+            supervisor.start("egress-ip-conflicts", self._conflicts.run, OnCrash.RESTART)
+
+    def findings(self) -> Iterable[Finding]:
+        return self._conflicts.findings()
 
     async def wait_synced(self) -> None:
         await self.ips.known()

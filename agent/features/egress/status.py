@@ -14,13 +14,15 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from ipaddress import ip_address
 from typing import Any
 
 import msgspec
 
 from agent.features.egress.inputs import Egress, by_address
+from agent.net.model import IPAddress
 from apis.antrea.egresses import Address, Assignment, EgressStatus
 from apis.kubernetes.meta import Condition
 from client.errors import ApiError, ConnectionFailed
@@ -38,6 +40,7 @@ from runtime.workqueue import ReconcileLoop
 logger = log.get(__name__)
 
 IP_ASSIGNED = "IPAssigned"
+IP_CONFLICT = "IPConflict"  # present only while another host answers for an IP
 REPORTER = "AntreaAgentEgressController"
 INSIST, DOUBT = 1.0, 60.0  # seconds before rewriting a status: majority side, minority side
 FLUSH_TIMEOUT = 2.0  # seconds
@@ -47,6 +50,12 @@ MOST_EVENTS = 1024  # queue limit; the oldest are dropped
 def assignment(status: EgressStatus) -> Condition | None:
     """Return the IPAssigned condition, if any."""
     return next((one for one in status.conditions or () if one.type == IP_ASSIGNED), None)
+
+
+def _conflict(status: EgressStatus) -> Condition:
+    """Return the IPConflict condition, or one without a message."""
+    absent = Condition(IP_CONFLICT, "False")
+    return next((one for one in status.conditions or () if one.type == IP_CONFLICT), absent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +69,7 @@ class Report:
     wanted: str | None = field(default=None, compare=False)  # the address that the Egress had at that time
     instead_of: str | None = field(default=None, compare=False)  # only while the status names this node
     listed: tuple[Address, ...] = ()  # ``Egress.listed`` at that time
+    rival: str = ""  # the MAC address of another host that answers for ``ip``
 
     @property
     def condition(self) -> Condition | None:
@@ -86,6 +96,16 @@ class Report:
             return Assignment(address.ip, self.node, self.problem)
         return status.assignment(address.ip)
 
+    def _conflicts(self, status: EgressStatus) -> str:
+        """Return the message of IPConflict. It has one clause for each IP, which that IP's Node maintains."""
+        others = {address.ip for address in self.listed} - {self.wanted}
+        clauses = [
+            each for each in _conflict(status).message.split("; ") if each and each.split()[0] in others
+        ]
+        if self.rival:
+            clauses.append(f"{self.ip} is also claimed by the host with MAC address {self.rival}")
+        return "; ".join(sorted(clauses))
+
     def is_in(self, status: EgressStatus) -> bool:
         """Return whether ``status`` already matches this report, ignoring timestamps."""
         there, (first, entries, wanted) = assignment(status), self._merged(status)
@@ -93,6 +113,7 @@ class Report:
             wanted == (there and msgspec.structs.replace(there, last_transition_time=None))
             and first == Assignment(status.egress_ip, status.egress_node)
             and entries == (status.assignments or ())
+            and self._conflicts(status) == _conflict(status).message
         )
 
     def patch(self, egress: Egress) -> dict[str, Any]:
@@ -100,13 +121,17 @@ class Report:
         first, entries, wanted = self._merged(egress.status)
         conditions = [] if wanted is None else [wanted]
         for one in egress.status.conditions or ():
-            if one.type != IP_ASSIGNED:
+            if one.type not in (IP_ASSIGNED, IP_CONFLICT):
                 conditions.append(one)
-            elif wanted is not None:
+            elif wanted is not None and one.type == IP_ASSIGNED:
                 kept = one.last_transition_time if one.status == wanted.status else None
                 wanted.last_transition_time = kept
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         if wanted is not None and wanted.last_transition_time is None:
-            wanted.last_transition_time = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+            wanted.last_transition_time = now
+        if message := self._conflicts(egress.status):
+            since = _conflict(egress.status).last_transition_time or now
+            conditions.append(Condition(IP_CONFLICT, "True", since, "ClaimedByAnotherHost", message))
         status: dict[str, Any] = {
             "egressNode": first.egress_node,
             "egressIP": first.egress_ip,
@@ -161,6 +186,7 @@ class Reporter:
         self._node = node
         self._egresses = egresses
         self._reports: Mapping[str, Report] = {}
+        self._rivals: Mapping[IPAddress, str] = {}
         self._written: dict[
             str, str
         ] = {}  # last patched resourceVersion; wait for the watch to deliver the next
@@ -176,8 +202,17 @@ class Reporter:
 
     def report(self, reports: Mapping[str, Report]) -> None:
         """Replace the statuses that this agent should write, by ``Egress.key``."""
-        self._reports = reports
+        self._reports = {key: self._with_rival(report) for key, report in reports.items()}
         self._loop.trigger()
+
+    def report_conflicts(self, rivals: Mapping[IPAddress, str]) -> None:
+        """Replace the MAC addresses of the other hosts that answer for this Node's IPs."""
+        self._rivals = rivals
+        self.report(self._reports)
+
+    def _with_rival(self, report: Report) -> Report:
+        rival = self._rivals.get(ip_address(report.ip), "") if self._rivals and report.ip else ""
+        return report if rival == report.rival else replace(report, rival=rival)
 
     def event(self, egress: Egress, *, assigned: bool) -> None:
         """Queue an IPAssigned or IPUnassigned Event for the Egress."""

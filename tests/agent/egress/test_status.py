@@ -68,3 +68,26 @@ def test_a_write_keeps_others_conditions_and_is_for_one_version() -> None:
 def test_the_time_of_a_condition_is_that_of_its_last_change() -> None:
     patch: Any = msgspec.to_builtins(ASSIGNED.patch(egress("n2", "1.1.1.1", YES)))
     assert patch["status"]["conditions"] == [YES]
+
+
+def test_each_node_maintains_the_conflict_of_its_own_address() -> None:
+    spec = {"egressIPs": ["1.1.1.1", "1.1.1.2"], "externalIPPools": ["p", "p"]}
+    status: dict[str, Any] = {}
+
+    def write(node: str, ip: str, rival: str) -> list[str]:
+        before = read_egress(raw({"metadata": {"name": "e"}, "spec": spec, "status": status}))
+        report = Report(node, ip, managed=True, wanted=ip, listed=before.listed, rival=rival)
+        assert not report.is_in(before.status)
+        status.update(msgspec.to_builtins(report.patch(before)["status"]))
+        assert report.is_in(
+            read_egress(raw({"metadata": {"name": "e"}, "spec": spec, "status": status})).status
+        )
+        return [each["message"] for each in status["conditions"] if each["type"] == "IPConflict"]
+
+    first, second = (
+        f"1.1.1.{n} is also claimed by the host with MAC address 02:00:00:00:00:0{n}" for n in "12"
+    )
+    assert write("n2", "1.1.1.2", "02:00:00:00:00:02") == [second]
+    assert write("n1", "1.1.1.1", "02:00:00:00:00:01") == [f"{first}; {second}"]
+    assert write("n2", "1.1.1.2", "") == [first]
+    assert write("n3", "1.1.1.1", "") == []

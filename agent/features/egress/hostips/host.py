@@ -111,6 +111,19 @@ class HostAddresses:
             self._services = frozenset(ips)
             await self._bring_about()
 
+    def on_link(self) -> dict[IPAddress, Device]:
+        """Return the assigned IPs that neighbors resolve with ARP or NDP, each with its device.
+
+        This omits IPs that another Node is taking over, and routed ones outside the device's subnet.
+        """
+        wanted, subnets = self._wanted or {}, self._node.transport_subnets
+        return {
+            ip: device
+            for ip, device in self._devices.items()
+            if ip in wanted and device.mac and ip not in self._announcer.silenced
+            if wanted[ip] is not None or any(ip in subnet for subnet in subnets)
+        }
+
     def insist(self) -> None:
         """Announce all IPs again after a short delay, in case another Node held them meanwhile."""
         self._announcer.announce(self._devices, SETTLING)

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 
 from agent.features.egress.hostips.devices import Device
 from agent.host.claims import claim, open_claims
 from agent.host.netlink import Netlink
+from agent.host.sockets import sender
 from agent.net.model import IPAddress
+from agent.net.neighbors import question
 from runtime import log
 from runtime.reading import rearm_reader
 
 logger = log.get(__name__)
 
+REPLY_TIMEOUT = 1.0  # seconds; Linux delays a proxy's reply by up to 0.8 s
 _AT_ONCE = 64  # frames read per event-loop iteration
+_MAX_CLAIMS = 16  # MAC addresses kept for one IP
 
 Place = tuple[Device, int]  # from where an address is announced, and its IP version
 
@@ -61,3 +66,37 @@ class IPConflictDetector:
                 return
             if found is not None:
                 self._heard(*found)
+
+
+async def find_claims(
+    netlink: Netlink, asked: Mapping[Device, Collection[IPAddress]], own: Mapping[int, IPAddress]
+) -> dict[IPAddress, set[str]]:
+    """Probe for these IPs once, and return the MAC addresses that claim each. Failures are only logged.
+
+    ``own`` has the Node's address by IP version, which is the source of IPv6 probes.
+    """
+    claims: dict[IPAddress, set[str]] = {ip: set() for ips in asked.values() for ip in ips}
+    if not claims:
+        return claims
+
+    def heard(ip: IPAddress, mac: str) -> None:
+        if ip in claims and len(claims[ip]) < _MAX_CLAIMS:
+            claims[ip].add(mac)
+
+    detector = IPConflictDetector(netlink, heard)
+    try:
+        await detector.listen({(device, ip.version) for device, ips in asked.items() for ip in ips})
+        for device, ips in asked.items():
+            try:
+                async with sender(netlink, device.name) as sock:
+                    # The Node's address goes first, because a proxy may drop the end of a burst.
+                    for ip in sorted(ips, key=lambda ip: ip != own[ip.version]):
+                        source = bytes(4) if ip.version == 4 else own[6].packed
+                        with suppress(BlockingIOError):
+                            sock.send(question(device.mac, ip.packed, source))
+            except OSError as error:
+                logger.warning("Failed to probe for IP conflicts on %s: %s", device.name, error)
+        await asyncio.sleep(REPLY_TIMEOUT)
+    finally:
+        await detector.close()
+    return claims
