@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import re
 import sys
 
 # X.Y.Z, or X.Y.Z.devN before that release. After a change, run `make generate` for the charts and the manual.
@@ -11,6 +12,12 @@ UPSTREAM = (2, 7)  # the Antrea release that this one is compatible with
 
 FULL = f"v{UPSTREAM[0]}.{UPSTREAM[1]}.0+antrea-py.{VERSION}"
 """The full semantic version. Upstream's clients compare only the part before the plus sign."""
+
+
+def is_older(version: str, other: str) -> bool:
+    """Compare the numbers in two versions of another program. Return False if either has none."""
+    first, second = ([int(number) for number in re.findall(r"\d{1,9}", each)] for each in (version, other))
+    return bool(first) and first < second
 
 
 def document() -> dict[str, str]:

@@ -29,6 +29,7 @@ from tests.docs.reader import LabReader
 from tests.e2e.egress_lists import ListedEgress, assert_connections_keep_their_address
 from tests.e2e.handover import MovingEgress
 from tests.e2e.test_egress import pool_and_egress
+from tests.support.findings import antctl_status, published
 from tests.support.lab import agent_get, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -275,8 +276,18 @@ def test_session_failures_and_invalid_passwords_are_reported(site: Site) -> None
     wait_until(lambda: f"antrea_agent_bgp_session_down_total{labels} 1" in site.agent("/metrics"), timeout=90)
     wait_until(lambda: any(each.startswith(note) for each in site.events("BGPSessionDown")), timeout=90)
     assert f"antrea_agent_bgp_session_up{labels} 0" in site.agent("/metrics")
+
+    def findings() -> list[tuple[str, str]]:
+        return asyncio.run(published(site.lab, "node-1", "bgp-sessions"))
+
+    [(severity, cause)] = wait_until(findings, timeout=150)
+    assert severity == "failure"
+    assert cause.startswith("The session of BGPPolicy rack with 172.31.0.254:179 (AS 65000) is down: ")
+    code, text = asyncio.run(antctl_status(site.lab))
+    assert (code, "(AS 65000) is down" in text) == (1, True), text
     site.router('enable "node_ipv4_*"')
     wait_until(site.routes, equals=POD_ROUTES, timeout=90)
+    wait_until(findings, equals=[], timeout=90)
 
     site.apply(secret('hidden"; hold time 5; #'))
     wait_until(site.routes, equals={}, timeout=90)

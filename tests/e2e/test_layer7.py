@@ -54,6 +54,7 @@ from tests.e2e.layer7sets import Layer7Arena, Layer7Generator, Layer7Oracle
 from tests.e2e.policysets import Manifest, annotated, namespace_manifest, pod_manifest
 from tests.e2e.test_policy_sets import seeds
 from tests.e2e.test_restarts import wait_until_flows_settle
+from tests.support.findings import published
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -535,6 +536,8 @@ async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
             client, "ingress", "Failed", "lets nothing through on this Node: Suricata is not installed"
         )
         closed()
+        [cause] = await eventually(lambda: suricata_findings(world, "failure"), timeout=150)
+        assert cause.startswith("Layer 7 rules let nothing through: Suricata is not installed")
         link.write_text(
             f'#!/bin/sh\nuntil [ "$1" = -V -o -e {programs}/.go ]; do sleep 0.1; done\nexec {real} "$@"\n'
         )
@@ -545,6 +548,34 @@ async def test_nothing_passes_while_suricata_hangs_is_missing_or_starts(
         await status(client, "ingress", "Realized")
         assert not answered(earlier, "GET /secret")
     assert world.asks("GET /public/a")
+    await eventually(lambda: suricata_findings(world, "failure"), equals=[], timeout=90)
+
+
+async def suricata_findings(world: World, severity: str) -> list[str]:
+    return [cause for level, cause in await published(world.lab, "node-1", "suricata") if level == severity]
+
+
+async def test_suricata_that_is_older_than_the_agents_is_reported_until_it_is_replaced(
+    world: World, client: RestClient, programs: Path
+) -> None:
+    async def is_outdated() -> bool:
+        return "is outdated: the agent's image has 99.0.1." in str(await suricata_findings(world, "warning"))
+
+    await enforce(client, policy("ingress", "c", PUBLIC))
+    link = programs / "suricata"
+    original = link.rename(programs / "suricata-original")
+    try:
+        upgraded = f'[ "$1" = -V ] && exec echo This is Suricata version 99.0.1\nexec {original} "$@"'
+        link.write_text(f"#!/bin/sh\n{upgraded}\n")
+        link.chmod(0o755)
+        world.lab.kill(AGENT, "SIGTERM")
+        await eventually(is_outdated, timeout=90)
+    finally:
+        original.replace(link)
+    with expect_exit(suricata_of(world.lab, "node-1", RUNNER)):
+        world.lab.kill(f"node-1/{RUNNER}", "SIGTERM")
+    await keep_asking_until_reset(world)
+    await eventually(is_outdated, equals=False, timeout=90)
 
 
 async def test_a_link_to_suricata_that_is_deleted_comes_back(world: World, client: RestClient) -> None:

@@ -58,6 +58,17 @@ class WriteError(SuricataError):
 
 async def find() -> str:
     """Return the path of Suricata 7 or later. Raises SuricataError and OSError."""
+    path, version = await _find()
+    _warn_if_outdated(version)
+    return path
+
+
+async def installed_version() -> str:
+    """Return the version of the Suricata that ``find`` returns. Raises SuricataError and OSError."""
+    return (await _find())[1]
+
+
+async def _find() -> tuple[str, str]:
     path = shutil.which("suricata")
     if path is None:
         raise SuricataError(f"Suricata is not installed; {_REMEDY}")
@@ -66,8 +77,7 @@ async def find() -> str:
     version = re.search(r"version ((\d+)\S*)", said.decode(errors="replace"))
     if version is None or int(version[2]) < 7:  # older versions pass traffic they cannot parse
         raise SuricataError(f"{path} has the version {version[1] if version else 'unknown'}; {_REMEDY}")
-    _warn_if_outdated(version[1])
-    return path
+    return path, version[1]
 
 
 @functools.cache  # once for each version

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import shutil
+import subprocess
 from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
@@ -28,10 +30,27 @@ def find_program() -> str | None:
     return shutil.which("bird", path=os.pathsep.join([*os.get_exec_path(), "/usr/sbin"]))
 
 
+def installed_version() -> str:
+    """Return the version of this image's BIRD, or an empty string if it is unknown. Blocks."""
+    if (program := find_program()) is None:
+        return ""
+    try:
+        output = subprocess.check_output([program, "--version"], stderr=subprocess.STDOUT, timeout=TIMEOUT)
+    except (OSError, subprocess.SubprocessError):
+        return ""
+    return _version_in(output.decode(errors="replace"))
+
+
+def _version_in(text: str) -> str:
+    found = re.search(r"\d+(\.\d+)+", text)
+    return found[0] if found else ""
+
+
 class Bird:
     def __init__(self, config: Path) -> None:
         self.config = config
         self.socket = config.with_suffix(".ctl")
+        self.version = ""  # of the process that answered the last command
 
     def write_config(self, content: bytes) -> None:
         """Replace the file atomically. It contains passwords, so its directory is private. Blocks."""
@@ -45,7 +64,7 @@ class Bird:
             async with asyncio.timeout(TIMEOUT):
                 reader, writer = await asyncio.open_unix_connection(str(self.socket))
                 with closing(writer):
-                    await _read_reply(reader)  # the greeting
+                    self.version = _version_in(" ".join(await _read_reply(reader)))  # the greeting
                     writer.write(f"{text}\n".encode())
                     return await _read_reply(reader)
         except OSError as error:

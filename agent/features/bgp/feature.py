@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.net.wellknown import BIRD_CONFIG
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
@@ -29,3 +31,6 @@ class BGP(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         self._controller.start(supervisor)
+
+    def findings(self) -> Iterable[Finding]:
+        return self._controller.sessions.health.findings()

@@ -1,7 +1,8 @@
-"""Report the state of BGP sessions, and rejected settings, as metrics and Events."""
+"""Report the state of BGP sessions, and rejected settings, as metrics, Events and findings."""
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
@@ -9,7 +10,8 @@ from typing import Any
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from agent.features.bgp.bird import Bird, BirdError
+from agent.features.bgp.bird import Bird, BirdError, installed_version
+from agent.features.bgp.health import BGPHealth
 from agent.features.bgp.peering import Peering, Session
 from client.errors import ApiError, ConnectionFailed
 from client.events import event
@@ -36,6 +38,7 @@ _DOWNS = metrics.define(
 class SessionMonitor(Collector):
     def __init__(self, bird: Bird, kube: RestClient, node: str) -> None:
         self._bird, self._kube, self._node = bird, kube, node
+        self.health = BGPHealth()
         self._peering: Peering | None = None
         self._states: dict[str, str] = {}  # by session name
         self._downs: Counter[str] = Counter()
@@ -47,8 +50,12 @@ class SessionMonitor(Collector):
         )
 
     def start(self, supervisor: Supervisor) -> None:
-        supervisor.start("bgp-sessions", self._loop.run)
+        supervisor.start("bgp-sessions", self._run)
         supervisor.start("bgp-events", self._events.run)
+
+    async def _run(self) -> None:
+        self.health.installed_version = await asyncio.to_thread(installed_version)
+        await self._loop.run()
 
     def set_peering(self, peering: Peering | None) -> None:
         """Replace the monitored sessions, and report new problems."""
@@ -71,12 +78,16 @@ class SessionMonitor(Collector):
         except BirdError as error:
             protocols, failure = {}, str(error)
         if (peering := self._peering) is None:
+            self.health.update(None, {}, None)
             return None
+        errors = {}
         for name, session in peering.sessions.items():
             info = protocols[name].info if name in protocols else failure
             state, _, cause = info.partition(" ")
             if state not in _STATES:
                 state, cause = UNKNOWN if failure else IDLE, info
+            if state != ESTABLISHED:
+                errors[name] = "" if failure else cause
             previous, self._states[name] = self.state(session), state
             subject = f"the session with {session.endpoint} (AS {session.peer.asn})"
             if previous == ESTABLISHED != state:
@@ -84,6 +95,7 @@ class SessionMonitor(Collector):
                 self._warn(peering, name, "BGPSessionDown", f"{subject} is down: {cause or state}")
             elif previous != ESTABLISHED == state:
                 logger.info("BGPPolicy %s: %s is established", peering.policy.metadata.name, subject)
+        self.health.update(peering, errors, None if failure else self._bird.version)
         return POLL
 
     def _warn(self, peering: Peering, key: str, reason: str, message: str) -> None:

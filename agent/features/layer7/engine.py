@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 
@@ -25,9 +25,11 @@ from agent.core.suricata.process import (
 from agent.core.suricata.settings import EventLog
 from agent.core.suricata.signatures import without_rule
 from agent.datapath.ovs.database import DatabaseError
+from agent.features.layer7.health import check_version, not_running
 from agent.features.layer7.remote import RemoteSuricata
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Finding, Outage
 from runtime.quota import CLUSTER
 from runtime.workqueue import ReconcileLoop
 
@@ -69,6 +71,8 @@ class Engine:
         self._refused: dict[int, str] = {}
         self._write_errors: dict[int, str] = {}  # retried at every check
         self._failure: str | None = None
+        self._outage = Outage()
+        self._outdated: Finding | None = None
         self._wake = asyncio.Event()
         self._loop = ReconcileLoop("layer7-rules", self._reconcile, resync=LOOK, retry=False)
         self._links_checked = 0.0
@@ -112,6 +116,12 @@ class Engine:
             return ""
         return self._refused.get(vlan) or self._write_errors.get(vlan, self._failure)
 
+    def findings(self) -> Iterator[Finding]:
+        if self._wanted:
+            yield from self._outage.findings()
+        if self._outdated is not None:
+            yield self._outdated
+
     async def run(self) -> None:
         """Run Suricata, restarting it with backoff, until cancelled."""
         backoff = Backoff(initial=0.2, maximum=10.0, reset_after=60)
@@ -120,6 +130,8 @@ class Engine:
                 async with await self._adopt_or_start() as suricata:
                     self._loaded, self._failure = suricata.tenants, None
                     self._on_change()
+                    self._outage.update(None)
+                    self._outdated = await check_version(suricata)
                     self._links_checked = time.monotonic()
                     await self._loop.run(suricata, {})
             except SuricataError as error:
@@ -127,7 +139,7 @@ class Engine:
             except (OSError, DatabaseError) as error:
                 self._fail(f"Suricata cannot be run: {str(error).rstrip('.') or type(error).__name__}")
             finally:
-                self._loaded = {}
+                self._loaded, self._outdated = {}, None
                 self._write_errors.clear()
             await asyncio.sleep(backoff.next())
 
@@ -140,6 +152,7 @@ class Engine:
         if not self._wanted:
             await self._prepare()  # the static flows refer to these ports, with or without rules
         while not self._wanted:
+            self._outage.update(None)
             self._wake.clear()
             await self._wake.wait()
         executable = await find()
@@ -150,6 +163,7 @@ class Engine:
         return running(executable, self._directory, self._events.directory, first)
 
     def _fail(self, reason: str) -> None:
+        self._outage.update(not_running(reason))
         if reason != self._failure:
             logger.error("Layer 7 rules let nothing through: %s", reason)
             self._failure = reason

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from agent.config.limits import SHARED_RESOURCES
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.suricata import links
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
@@ -49,6 +52,9 @@ class Layer7(Feature):
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("suricata", self._engine.run)
+
+    def findings(self) -> Iterable[Finding]:
+        return self._engine.findings()
 
     def drop_stale_state(self) -> None:
         self._inspection.forget_unused()
