@@ -11,7 +11,7 @@ from antctl.api.lookup import AGENT_INFOS, in_lab
 from antctl.api.session import status_message
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden, ServerFailure
-from antctl.health.conditions import BETWEEN_NODES, findings, reported, silence
+from antctl.health.conditions import BETWEEN_NODES, HEARTBEAT, findings, for_installation, reported, silence
 from antctl.kube import manifests
 from antctl.kube.client import (
     AGENT,
@@ -26,7 +26,7 @@ from antctl.kube.client import (
 )
 from antctl.kube.pods import diagnose, is_unreachable
 from antctl.output import decode
-from apis.antrea.health import HELD_PODS, Finding
+from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
 from apis.flow.query import GROUP, INFO_NAME, INFOS, VERSION
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
@@ -133,16 +133,16 @@ def _required_workload(
     return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty) or Component("missing", [missing])
 
 
-def controllers(kube: Kube) -> Component:
+def controllers(kube: Kube, installing: bool = False) -> Component:
     component = _required_workload(kube, CONTROLLER)
-    found = findings(kube.get(CONTROLLER_INFO))
+    found = _own_findings(kube.get(CONTROLLER_INFO), installing)
     if component.problems:  # they explain a silence
-        found = [each for each in found if each.component != "heartbeat"]
+        found = [each for each in found if each.component != HEARTBEAT]
     component.add("antrea-controller", found, CONTROLLER_LOG)
     return component
 
 
-def aggregator(kube: Kube) -> Component | None:
+def aggregator(kube: Kube, installing: bool = False) -> Component | None:
     """Return None if there is none."""
     component = workload(kube, AGGREGATOR)
     if component and component.problems:
@@ -156,9 +156,8 @@ def aggregator(kube: Kube) -> Component | None:
             component, summary=f"{component.summary}; findings not read", complete=False
         )
     component = component or Component("running", [])
-    component.add(
-        "flow-aggregator", reported(info), "kubectl -n flow-aggregator logs deployment/flow-aggregator"
-    )
+    found = for_installation(reported(info)) if installing else reported(info)
+    component.add("flow-aggregator", found, "kubectl -n flow-aggregator logs deployment/flow-aggregator")
     return component
 
 
@@ -167,11 +166,12 @@ def agent_log(node: str, info: Object) -> str:
     return f"kubectl -n kube-system logs {pod} -c antrea-agent" if pod else f"kubectl describe node {node}"
 
 
-def _own_findings(info: Object) -> list[Finding]:
-    return [each for each in findings(info) if each.component not in BETWEEN_NODES]
+def _own_findings(info: Object, installing: bool) -> list[Finding]:
+    found = [each for each in findings(info) if each.component not in BETWEEN_NODES]
+    return for_installation(found) if installing else found
 
 
-def agents(kube: Kube, unmoved: Collection[str] = ()) -> Component:
+def agents(kube: Kube, unmoved: Collection[str] = (), installing: bool = False) -> Component:
     """Report for each Node that it is down, or else its Pod's state and its agent's own findings.
 
     ``unmoved`` are the Nodes that a migration has not finished moving.
@@ -191,7 +191,7 @@ def agents(kube: Kube, unmoved: Collection[str] = ()) -> Component:
             problems[subject] = [Problem(subject, "the Node is unreachable", describe)]
             continue
         own = Component("", [])
-        own.add(subject, _own_findings(info), agent_log(name_of(node), info))
+        own.add(subject, _own_findings(info, installing), agent_log(name_of(node), info))
         warnings += own.warnings
         if subject in problems:
             if own.problems and not silence(conditions):
@@ -237,10 +237,10 @@ def agent_reports(kube: Kube, nodes: Collection[str]) -> list[Problem]:
     component = Component("", [])
     for node in nodes:
         info = kube.get(f"{AGENT_INFOS}/{node}")
-        found = _own_findings(info if "antrea-py" in info.get("version", "") else {})
+        found = _own_findings(info if "antrea-py" in info.get("version", "") else {}, installing=True)
         # Encryption needs the other Nodes, which may not have moved yet.
         component.add(
-            f"antrea-agent on {node}", (f for f in found if f.component != "encryption"), "antctl status"
+            f"antrea-agent on {node}", (f for f in found if f.component != ENCRYPTION), "antctl status"
         )
     return component.problems
 

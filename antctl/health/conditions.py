@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
-from apis.antrea.health import ANNOTATION, CONNECTIVITY, HELD_PODS, PATH_MTU, Finding, Report, of_conditions
+from apis.antrea.health import (
+    ANNOTATION,
+    CONNECTIVITY,
+    ENCRYPTION,
+    HELD_PODS,
+    PATH_MTU,
+    Finding,
+    Report,
+    has_condition,
+    of_conditions,
+)
 
 Document = dict[str, Any]
 
 ENCRYPTED = "TrafficEncrypted"
+HEARTBEAT = "heartbeat"  # the component of a daemon's silence
 SILENT = timedelta(minutes=3)  # agents report once a minute
 BETWEEN_NODES = (CONNECTIVITY, HELD_PODS, PATH_MTU)  # antctl status has a line for each
 
@@ -33,9 +45,7 @@ def silence(conditions: list[Document]) -> str:
 
 def ailment(conditions: list[Document]) -> str:
     """Describe a controller's or agent's unhealthy condition, or return "" if there is none."""
-    messages = dict.fromkeys(
-        each.cause for each in of_conditions(conditions) if each.component != "encryption"
-    )
+    messages = dict.fromkeys(each.cause for each in of_conditions(conditions) if each.component != ENCRYPTION)
     return silence(conditions) or " ".join(messages)
 
 
@@ -63,7 +73,7 @@ def findings(info: Document, running: Container[str] | None = None) -> list[Find
     """
     if silent := silence(conditions_of(info)):
         held = (each for each in reported(info) if each.component == HELD_PODS)  # holds stay in Open vSwitch
-        return [Finding("heartbeat", "failure", silent), *held]
+        return [Finding(HEARTBEAT, "failure", silent), *held]
     return [
         each
         for each in reported(info)
@@ -71,4 +81,15 @@ def findings(info: Document, running: Container[str] | None = None) -> list[Find
         or each.component != CONNECTIVITY
         or not each.nodes
         or any(node in running for node in each.nodes)
+    ]
+
+
+def for_installation(found: Iterable[Finding]) -> list[Finding]:
+    """Turn all but the essential failures into warnings.
+
+    A full address pool or a router that is down must not stop an upgrade, which may be the remedy.
+    """
+    return [
+        each if each.component == HEARTBEAT or has_condition(each) else replace(each, severity="warning")
+        for each in found
     ]

@@ -241,8 +241,11 @@ class Method(ABC):
             )
 
     def _require_controller(self) -> None:
-        poll(lambda: not components.controllers(self.kube).problems, min(self.timeout, _SETTLE_TIMEOUT))
-        if problems := components.controllers(self.kube).problems:
+        poll(
+            lambda: not components.controllers(self.kube, installing=True).problems,
+            min(self.timeout, _SETTLE_TIMEOUT),
+        )
+        if problems := components.controllers(self.kube, installing=True).problems:
             raise error_of(problems[0])
 
     def _require_reachable(self, nodes: list[str]) -> None:

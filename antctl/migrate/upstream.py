@@ -107,7 +107,7 @@ class Upstream(Method):
         )
         if AGGREGATOR in self.installed():
             plan.obstacles.append("Remove antrea-py's flow aggregator (docs/operations/uninstall.md).")
-        if nodes and (problems := components.controllers(self.kube).problems):
+        if nodes and (problems := components.controllers(self.kube, installing=True).problems):
             plan.obstacles.append(
                 f"Upstream's agents need a controller to start, but {problems[0].subject} is not ready: "
                 f"{problems[0].reason}. Next: {problems[0].remedy}"

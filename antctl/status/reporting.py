@@ -59,13 +59,13 @@ def collect(kube: Kube, policies: bool = True) -> Report:
             "run antctl install --image IMAGE"
         )
     checks: dict[str, Callable[[Kube], Component | None]] = {
-        "Controllers": components.controllers,
-        "Agents": partial(components.agents, unmoved=unmoved),
+        "Controllers": partial(components.controllers, installing=not policies),
+        "Agents": partial(components.agents, unmoved=unmoved, installing=not policies),
         "Open vSwitch": partial(daemon_set, path=OVS),
         "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
         "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
         "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
-        "Flow aggregator": components.aggregator,
+        "Flow aggregator": partial(components.aggregator, installing=not policies),
         "APIServices": components.api_services,
     }
     if policies:  # and the other checks that must not fail an installation

@@ -14,6 +14,8 @@ MAX_FINDINGS: Final = 20
 MAX_TEXT: Final = 2000  # characters of a cause or remedy
 MAX_NODES: Final = 20  # in one finding
 
+API_SERVICES: Final = "api-services"
+ENCRYPTION: Final = "encryption"
 # Components whose faults involve other Nodes. They do not fail an installation or a migration.
 CONNECTIVITY: Final = "connectivity"
 HELD_PODS: Final = "held-pods"
@@ -39,6 +41,7 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True):
 
 # By condition: the component, and the cause if the condition has no message.
 _CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
+    "ControllerHealthy": (API_SERVICES, ""),
     AgentCondition.HEALTHY: ("node", ""),
     AgentCondition.CONTROLLER: (
         "controller",
@@ -47,7 +50,7 @@ _CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
     AgentCondition.OVSDB: ("ovsdb", "It has no connection to ovsdb-server."),
     AgentCondition.OPENFLOW: ("openflow", "It has no connection to ovs-vswitchd."),
     AgentCondition.CNI_PLUGIN: ("cni-plugin", ""),
-    AgentCondition.ENCRYPTED: ("encryption", ""),
+    AgentCondition.ENCRYPTED: (ENCRYPTION, ""),
     AgentCondition.SECONDARY_BRIDGE: ("secondary-bridge", ""),
     AgentCondition.HOST_NETWORK: ("host-network", ""),
     AgentCondition.UPSTREAM_REMOVED: ("upstream-leftovers", ""),
@@ -55,9 +58,14 @@ _CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
 }
 
 
+def has_condition(finding: Finding) -> bool:
+    """Return whether the finding's component is essential, so that it has a condition in an Info object."""
+    return any(finding.component == name for name, _ in _CONDITIONS.values())
+
+
 def precedence(finding: Finding) -> tuple[bool, bool]:
-    """Order failures first, and among them those of conditions, which often cause the others."""
-    return finding.severity != "failure", all(finding.component != name for name, _ in _CONDITIONS.values())
+    """Order failures first, and among them the essential ones, which often cause the others."""
+    return finding.severity != "failure", not has_condition(finding)
 
 
 def of_conditions(conditions: Iterable[Mapping[str, str]]) -> Iterator[Finding]:

@@ -226,7 +226,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Type of the condition: IPAllocated, IPAssigned, Overruled.'
+                      description: 'Type of the condition: IPAllocated, IPAssigned, IPConflict, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.
@@ -464,7 +464,7 @@ spec:
                   type: object
                   properties:
                     type:
-                      description: 'Type of the condition: IPAllocated, IPAssigned, Overruled.'
+                      description: 'Type of the condition: IPAllocated, IPAssigned, IPConflict, Overruled.'
                       type: string
                     status:
                       description: True, False or Unknown.

@@ -89,6 +89,16 @@ def test_a_warning_is_printed_and_fails_nothing(cluster):
     assert components.agent_reports(cluster(info("n1", WORN)), ["n1"]) == []
 
 
+def test_only_essential_failures_stop_an_installation_or_a_migration(cluster):
+    down = Finding("openflow", "It has no connection to ovs-vswitchd.")
+    kube = cluster(info("n1", BROKEN, down), controller=info("antrea-controller", BROKEN, kind="Controller"))
+    report = reporting.collect(kube, policies=False)
+    assert [reason for reason, _ in of_n1(report["Agents"].problems)] == [down.cause]
+    assert [reason for reason, _ in of_n1(report["Agents"].warnings)] == [BROKEN.cause]
+    assert [each.reason for each in report["Controllers"].warnings] == [BROKEN.cause]
+    assert [each.reason for each in components.agent_reports(kube, ["n1"])] == [down.cause]
+
+
 def test_the_controllers_findings_are_shown(cluster):
     kube = cluster(controller=info("antrea-controller", BROKEN, kind="Controller"))
     assert components.Problem("antrea-controller", *BROKEN[1:3]) in components.controllers(kube).problems

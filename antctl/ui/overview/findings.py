@@ -64,7 +64,7 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
     running = {name for name, info in every.items() if not conditions.silence(conditions.conditions_of(info))}
     for name, info in every.items():
         for each in conditions.findings(info, running):
-            if each.component != "encryption":  # see below, where Nodes are compared
+            if each.component != health.ENCRYPTION:  # see below, where Nodes are compared
                 yield _of_daemon(f"Agent of {name}", each)
     infos = [
         each for each in cluster.agents.values() if each.get("nodeRef", {}).get("kind") != "ExternalNode"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from apis.antrea.health import API_SERVICES
 from apiserver.server import ApiServer
 from client.leaderelection.leader_tasks import Work
 from client.resources import NODES
@@ -49,7 +50,7 @@ class Infos(Feature):
 
     def findings(self) -> Iterator[Finding]:
         if missing := self.controller.publisher.missing:
-            yield Finding("api-services", missing)
+            yield Finding(API_SERVICES, missing)
 
     def leader_tasks(self) -> Mapping[str, Work]:
         return {
