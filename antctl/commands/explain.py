@@ -66,6 +66,8 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     review = question.ask(session, spec, namespace)
     status = review["status"]
     remote.complete(members, spec, status)
+    if target.warnings:
+        status.setdefault("warnings", []).extend(target.warnings)
     cluster = status["ingress"].get("cluster")
     receiving = members.session(cluster) if cluster else session
     destination, _ = printing.reached(status, spec)

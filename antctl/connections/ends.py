@@ -16,10 +16,14 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+import msgspec
+
 from antctl.api.session import Session, refusal
+from antctl.connections import targetport
 from antctl.errors import CommandError
 from antctl.output import decode
 from apis.announcements import pod_addresses
+from apis.kubernetes.core import PodSpec
 from apis.kubernetes.endpoints import deduplicate, select
 from apis.kubernetes.services import SliceEndpoint, read_endpoints
 
@@ -42,6 +46,7 @@ PATHS = {
 }
 EXTERNAL_NODE = "/apis/crd.antrea.io/v1alpha1/namespaces/{}/externalnodes/{}"
 ADDRESS = "address"  # the kind of an argument that is an IP address
+_CHECKED_PODS = 50  # of a Service, for its target port
 _SERVICE_NAME = re.compile(r"([^.]+)\.([^.]+)\.svc(\..*)?")
 _DOMAIN_NAME = re.compile(r"(?![\d.]+$)([\w*-]+\.)+[\w-]*")
 
@@ -66,6 +71,7 @@ class End:
     service: Document | None = None
     notes: list[str] = field(default_factory=list)
     frontend: Document | None = None
+    warnings: list[str] = field(default_factory=list)
 
 
 class Forbidden(CommandError):
@@ -194,12 +200,33 @@ class Finder:
             return end
         service = {"namespace": meta["namespace"], "name": meta["name"]}
         frontend = frontend_of(port) | ({"ip": address} if address else {})
+        warnings = self._check_target_port(found, where, port, protocol)
         try:
             end = self._endpoint(found, where, port, protocol)
         except CommandError as error:
-            raise UnresolvedService(str(error), End({}, service=service, frontend=frontend)) from error
-        end.service, end.frontend = service, frontend
+            end = End({}, service=service, frontend=frontend, warnings=warnings)
+            raise UnresolvedService(str(error), end) from error
+        end.service, end.frontend, end.warnings = service, frontend, warnings
         return end
+
+    def _check_target_port(
+        self, found: Document, where: str, port: int | str | None, protocol: str
+    ) -> list[str]:
+        """Return a warning if a Pod of the Service declares other ports than the target port."""
+        namespace, spec = found["metadata"]["namespace"], found.get("spec", {})
+        if not spec.get("selector") or spec.get("clusterIP") == "None":  # no port is translated
+            return []
+        query = {"labelSelector": _text({"matchLabels": spec["selector"]}), "limit": str(_CHECKED_PODS)}
+        try:
+            chosen = service_port(where, spec.get("ports") or [], port, protocol)
+            pods = {
+                f"{namespace}/{pod['metadata']['name']}": msgspec.convert(pod.get("spec", {}), PodSpec)
+                for pod in self._list(f"/api/v1/namespaces/{namespace}/pods", query)
+                if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+            }
+        except (CommandError, msgspec.ValidationError):  # the verdict does not depend on this check
+            return []
+        return targetport.mismatch(where, chosen.get("targetPort") or chosen["port"], protocol, pods)
 
     def _endpoint(self, found: Document, where: str, port: int | str | None, protocol: str) -> End:
         meta, spec = found["metadata"], found.get("spec", {})

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from antctl.connections import ends
+from antctl.connections import ends, targetport
 from antctl.errors import CommandError
 from antctl.repository.kinds import PODS, WORDS
 from antctl.repository.manifests import WORKLOADS
@@ -59,6 +59,7 @@ class Resolver:
     def __init__(self, state: State, namespace: str = "default") -> None:
         self._state = state
         self._namespace = namespace
+        self.warnings: set[str] = set()  # about the target ports of the Services resolved so far
         self._names: dict[str, dict[str, dict[str, list[Key]]]] = {}
 
     def resolve(self, word: str, port: int | str | None = None, protocol: str = "TCP") -> Resolved:
@@ -196,6 +197,9 @@ class Resolver:
             and each[0] is PODS
             and selector.items() <= (objects[each].metadata.labels or {}).items()
         ]
+        if port is not None and service.spec.cluster_ip != "None":
+            specs = {"/".join(each[1:]): objects[each].spec for each in pods}
+            self.warnings.update(targetport.mismatch(title, port, protocol, specs))
         return Resolved(title, list(self._members(pods, port, protocol)), service)
 
     def _not_found(self, argument: ends.Argument) -> str:

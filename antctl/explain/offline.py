@@ -47,6 +47,8 @@ def review(state: State, sender: str, receiver: str, namespace: str) -> tuple[Do
         )
     explainer = _Explainer(state)
     spec, status = explainer.answer(source, target, protocol)
+    if resolver.warnings:
+        status.setdefault("warnings", []).extend(sorted(resolver.warnings))
     if target.service:
         namespace, name = target.service.key
         spec.update(service={"namespace": namespace, "name": name}, frontend=ends.frontend_of(port))

@@ -162,6 +162,25 @@ def test_text_of_the_cluster_stays_text(kubeconfig: Path, capsys: pytest.Capture
     assert not {"\x1b", "\r", "\x07"} & set(printed)
 
 
+@pytest.mark.parametrize(("target", "differs"), [(8080, False), ("http", False), (80, True), ("web", True)])
+def test_a_target_port_that_the_pods_do_not_declare_is_reported(
+    kubeconfig: Path,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    target: int | str,
+    differs: bool,
+) -> None:
+    spec = {"selector": {"app": "web"}, "ports": [{"name": "www", "port": 80, "targetPort": target}]}
+    service = {"metadata": {"namespace": "shop", "name": "back"}, "spec": spec}
+    side = {"verdict": "Allowed", "reason": "no policy applies"}
+    monkeypatch.setitem(OBJECTS, "/api/v1/namespaces/shop/services/back", service)
+    monkeypatch.setitem(OBJECTS, REVIEWS, {"status": {"verdict": "Allowed", "egress": side, "ingress": side}})
+    assert main.run(["antctl", "explain", "shop/web-1", "svc/shop/back:80", "-k", str(kubeconfig)]) == 0
+    printed = " ".join(capsys.readouterr().out.split())
+    warning = f"warning: Service shop/back has the targetPort {target}/TCP, but Pod shop/web-1 declares only"
+    assert (f"{warning} 8080/TCP (http)." in printed) == ("targetPort" in printed) == differs
+
+
 def test_packets_are_those_of_all_flows() -> None:
     assert Flows(["table=A, n_packets=3, n_bytes=9", "table=B, n_packets=4, n_bytes=1"]).packets == 7
 

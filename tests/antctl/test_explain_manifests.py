@@ -41,6 +41,8 @@ WORKLOADS = [
     service("alias", "type: ExternalName, externalName: sql.shop.svc.cluster.local"),
     service("loop", "type: ExternalName, externalName: loop.shop.svc"),
     service("quoted", "ports: [{port: 80, targetPort: '80'}]"),
+    service("misnamed", "selector: {app: db}, ports: [{port: 1, targetPort: http}]"),
+    service("undeclared", "selector: {app: guest}, ports: [{port: 1, targetPort: 81}]"),
     manifest("crd.antrea.io/v1alpha1", "ExternalNode", "vm", "interfaces: [{name: e, ips: [192.0.2.9]}]"),
     manifest("v1", "Node", "node-1", "", "")
     + "status: {addresses: [{type: InternalIP, address: 172.16.0.1}]}",
@@ -135,6 +137,25 @@ def test_a_denial_has_advice_and_the_limits_of_manifests(explain: Explain) -> No
     assert "but Pod shop/guest has app=guest" in printed
     assert "isolated by the policy at policy.yaml:2\n  to allow it: " in printed
     assert "source NAT are not known" in printed
+
+
+@pytest.mark.parametrize(
+    ("destination", "warning"),
+    [
+        ("both:80", "targetPort 80/TCP, but Pod shop/db declares only 5432/TCP (sql). Correct"),
+        ("misnamed:1", "targetPort http/TCP, but Pod shop/db declares only 5432/TCP (sql). The Pod gets no"),
+        ("sql:1", ""),
+        ("public:5432", ""),
+        ("headless:7", ""),
+        ("undeclared:1", ""),
+    ],
+)
+def test_a_target_port_that_a_pod_does_not_declare_is_reported(
+    explain: Explain, destination: str, warning: str
+) -> None:
+    printed = " ".join(explain(f"web {destination}").split())
+    assert warning in printed
+    assert ("targetPort" in printed) == bool(warning)
 
 
 def test_policies_without_effect_are_reported(explain: Explain) -> None:

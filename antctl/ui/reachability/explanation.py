@@ -41,7 +41,10 @@ async def explanation(cluster: Cluster, source: str, destination: str, port: str
     return [
         notice(TONES[status["verdict"]], status["verdict"], f"on {about}", caveat and tag("small", caveat)),
         [tag("small", note) for note in notes(sender, receiver, status) + differing_paths(status)],
-        [notice("warn", "Warning:", warning) for warning in status.get("warnings", ())],
+        [
+            notice("warn", "Warning:", warning)
+            for warning in (*status.get("warnings", ()), *receiver.warnings)
+        ],
         notice("info", staged, "if the staged policies were enforced")
         if staged != status["verdict"]
         else None,
