@@ -34,6 +34,7 @@ from agent.features.packetcapture.feature import PacketCapture
 from agent.features.pathmtu.feature import PathMTU
 from agent.features.peers.feature import Peers
 from agent.features.pods.feature import Pods
+from agent.features.ports.feature import Ports
 from agent.features.proxy.feature import AntreaProxy
 from agent.features.secondarynetwork.feature import SecondaryNetwork
 from agent.features.statistics.feature import PolicyStatistics
@@ -45,6 +46,7 @@ from agent.features.upstream.feature import UpstreamLeftovers
 
 FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
+    Ports,
     AntreaIPAM,
     Bridging,
     Pods,

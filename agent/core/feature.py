@@ -86,7 +86,9 @@ class Feature:
         return True
 
     async def on_ovs_restart(self) -> None:
-        """Called after vswitchd has restarted and its flows are reinstalled."""
+        """Called after vswitchd has restarted and its flows are reinstalled, and after the gateway device
+        has been recreated.
+        """
 
     def findings(self) -> Iterable[health.Finding]:
         """Return the feature's lasting problems. Called every few seconds, so it must not do I/O."""

@@ -14,6 +14,7 @@ import msgspec
 
 from agent.core.cni.chained import ChainedAttacher
 from agent.core.cni.dependencies import PoolIPAM
+from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.requests import Request
 from agent.core.conntrack.entries import Entry
 from agent.net.model import IPAddress, PolicyRule, ServiceName
@@ -97,6 +98,7 @@ class FileUploadProvider(ABC):
 
 class CNIProvider:
     chained: ChainedAttacher | None = None  # None unless Antrea is chained after a primary plugin
+    port_locks: KeyedLocks  # by port name; an interface is not detached while its lock is held
 
 
 class IPAMPluginProvider:

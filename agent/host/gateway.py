@@ -4,6 +4,7 @@ Node's own addresses if another CNI plugin assigns Pod IPs.
 
 from __future__ import annotations
 
+import hashlib
 import ipaddress
 import socket
 from collections.abc import Collection, Mapping, Sequence
@@ -35,6 +36,16 @@ def with_prefix(ips: Collection[IPAddress], pod_cidrs: Collection[IPNetwork]) ->
         length = cidr.prefixlen if cidr else ip.max_prefixlen
         addresses.append(ipaddress.ip_interface(f"{ip}/{length}"))
     return tuple(addresses)
+
+
+def mac_until_reboot() -> str:
+    """Return a local MAC that is unique to the calling thread's network namespace and to this boot.
+
+    With it, a gateway that was deleted while the agent was down still matches the Pods' neighbor caches.
+    """
+    boot = Path("/proc/sys/kernel/random/boot_id").read_text()
+    namespace = Path("/proc/thread-self/ns/net").stat().st_ino
+    return (b"\x02" + hashlib.sha256(f"{boot}{namespace}".encode()).digest()[:5]).hex(":")
 
 
 def configure_gateway(ipr: IPRoute, name: str, addresses: Sequence[Interface], mtu: int) -> int:

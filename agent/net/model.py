@@ -47,6 +47,7 @@ class PodInterface:
     ifname: str = "eth0"  # the name inside the Pod
     external: bool = False  # an external node's own interface; ``pod`` is its ExternalEntity
     subnet: PoolSubnet | None = None  # only for a pool Pod in bridging mode
+    netns: str = field(default="", compare=False)  # the path of the sandbox's network namespace
 
     @property
     def key(self) -> tuple[str, str]:

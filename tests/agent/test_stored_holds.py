@@ -12,11 +12,11 @@ import pytest
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.channel import ControllerChannel
+from agent.core.statefile import StateFile
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.pods.announcer import Sandbox
 from agent.features.pods.claims import HeldPod, PodClaims
 from agent.features.pods.fresh import FreshList
-from agent.features.pods.statefile import StateFile
 from agent.net.model import PodInterface
 from apis.controlplane.holds import Claim, Decision, Hold, Ports
 from tests.agent.pipeline.nodes import NODE1

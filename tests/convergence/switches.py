@@ -47,7 +47,7 @@ MODES: dict[str, dict[str, Any]] = {
 }
 # Why no switch disables these features of agent/registry.py.
 WITHOUT_SWITCH = {
-    **dict.fromkeys(("LocalAPI", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
+    **dict.fromkeys(("LocalAPI", "Ports", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",

@@ -43,7 +43,7 @@ from tests.support.lab import command, running_lab
 from tests.support.ovs import Namespace, unique
 from tests.support.patience import stretched
 from tests.support.podnet import inside
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
@@ -280,8 +280,14 @@ def test_check_tells_the_truth(container: Container) -> None:
     assert container.check() == ""
     container.namespace.run("ip", "addr", "flush", "dev", "eth0")
     assert f"eth0 has no address {container.ips[0]}" in container.check()
-    container.run("ovs-vsctl", "del-port", "br-int", container.host_end)
-    assert container.check() == f"The OVS port {container.host_end} is missing or was renumbered"
+    # The agent cannot take the port back from another bridge.
+    move = "add-br other -- set Bridge other datapath_type=none -- del-port {0} -- add-port other {0}"
+    container.run("ovs-vsctl", *move.format(container.host_end).split())
+    try:
+        assert container.check() == f"The OVS port {container.host_end} is missing or was renumbered"
+    finally:
+        container.run("ovs-vsctl", "del-br", "other")
+    wait_until(lambda: "OVS port" not in container.check(), "the agent has restored the port")
 
 
 def test_antrea_alone_gives_no_network(container: Container) -> None:

@@ -189,7 +189,9 @@ class Churn:
         return pod.name if how == "force" and self._random.random() < 0.5 else None
 
     async def _unplug(self, pod):
-        await netns.batch(self._mesh.sandboxes[pod].netns, "link delete eth0")
+        """Delete the Pod's veth pair. Another device takes its name, so that the agent cannot recreate it."""
+        steps = ("set eth0 down", "set eth0 name old", "add eth0 type bridge", "delete old")
+        await netns.batch(self._mesh.sandboxes[pod].netns, "".join(f"link {step}\n" for step in steps))
         self._live.remove(pod)
         self._to_delete.append(pod)
 

@@ -24,6 +24,7 @@ from agent.core.cni.dependencies import AddressConnections, CNIDependencies, Com
 from agent.core.cni.detach import Detacher
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, TRY_AGAIN_LATER, CNIError
 from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress
+from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.naming import host_interface_name
 from agent.core.cni.offline import OfflineGate
@@ -199,14 +200,23 @@ class PodAttacher:
             if self._claims is not None:
                 self._claims.announce(interface)
                 undo.callback(self._claims.withdraw, interface)
-            ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
+            interface = await self._add_port(request, interface)
             undo.pop_all()
-        interface = replace(interface, ofport=ofport)
         self._parts.interfaces.add(interface)
         await self._admit(request, interface)
         # Last, because until the Pod has its flows, packets for it create entries that no rule has checked.
         if self._parts.connections is not None:
             await self._parts.connections.flush(interface.ips)
+
+    async def _add_port(self, request: Request, interface: PodInterface) -> PodInterface:
+        """Add the host veth to the bridge, and return the interface with its port number."""
+        ofport = await self._parts.bridge.add_pod_port(interface, request.netns)
+        # A restarted vswitchd can assign the number of a removed port, which flows still refer to.
+        if (owner := self._parts.interfaces.by_ofport(ofport)) and owner.name != interface.name:
+            raise CNIError(
+                TRY_AGAIN_LATER, f"The port number {ofport} belongs to another Pod, please retry later"
+            )
+        return replace(interface, ofport=ofport, netns=request.netns)
 
     async def _admit(self, request: Request, interface: PodInterface) -> None:
         readiness = await self._await_policies(request, interface)
@@ -290,6 +300,11 @@ class PodAttacher:
     def stale(self) -> dict[str, PodInterface]:
         """The interfaces found at startup whose Pods are gone, by port name."""
         return self._detacher.stale
+
+    @property
+    def port_locks(self) -> KeyedLocks:
+        """Locks by port name. An interface is not detached while another task holds its lock."""
+        return self._detacher.locks
 
     @property
     def disconnected(self) -> Collection[PodInterface]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Collection
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 
 import msgspec
@@ -159,7 +159,7 @@ class ChainedAttacher(PodAttacher):
     async def _plug_running(self, request: Request, interface: PodInterface) -> None:
         """Like ``_plug``, but do not wait for other Nodes, which have the addresses from the Pod's status."""
         self._detacher.stale.pop(interface.name, None)
-        interface = replace(interface, ofport=await self._parts.bridge.add_pod_port(interface, request.netns))
+        interface = await self._add_port(request, interface)
         self._parts.interfaces.add(interface)
         await self._await_policies(request, interface)
         self._parts.connectivity.install_pod(interface)

@@ -72,17 +72,12 @@ class CNIDependencies(msgspec.Struct, frozen=True):
         return with_prefix(ips, self.node.pod_cidrs)
 
     def gateways(self, addresses: Collection[IPInterface]) -> tuple[IPAddress, ...]:
-        by_family = {ip.version: ip for ip in self.node.gateway_ips}
-        return tuple(by_family[address.version] for address in addresses)
+        return _gateways(self.node, addresses)
 
     def addressing(
         self, ips: Collection[IPAddress], subnet: PoolSubnet | None
     ) -> tuple[tuple[IPInterface, ...], tuple[IPAddress, ...]]:
-        """Return a Pod's addresses with their prefix lengths, and its gateways."""
-        if subnet is not None:
-            return tuple(ip_interface((ip, subnet.prefix_length)) for ip in ips), (subnet.gateway,)
-        addresses = self.with_prefix(ips)
-        return addresses, self.gateways(addresses)
+        return addressing(self.node, ips, subnet)
 
     async def route_pods(self) -> None:
         """In chained mode, reconcile the host routes to local Pods; otherwise the Pod CIDR route covers them.
@@ -91,6 +86,21 @@ class CNIDependencies(msgspec.Struct, frozen=True):
         if self.node.traffic_mode.chained:
             pods = self.interfaces.addresses()
             await self.netlink.run(lambda ipr: reconcile_routes(ipr, self.node, (), pods))
+
+
+def addressing(
+    node: NodeConfig, ips: Collection[IPAddress], subnet: PoolSubnet | None
+) -> tuple[tuple[IPInterface, ...], tuple[IPAddress, ...]]:
+    """Return a Pod's addresses with their prefix lengths, and its gateways."""
+    if subnet is not None:
+        return tuple(ip_interface((ip, subnet.prefix_length)) for ip in ips), (subnet.gateway,)
+    addresses = with_prefix(ips, node.pod_cidrs)
+    return addresses, _gateways(node, addresses)
+
+
+def _gateways(node: NodeConfig, addresses: Collection[IPInterface]) -> tuple[IPAddress, ...]:
+    by_family = {ip.version: ip for ip in node.gateway_ips}
+    return tuple(by_family[address.version] for address in addresses)
 
 
 def listed(values: Collection[object]) -> str:

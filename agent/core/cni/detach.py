@@ -16,6 +16,7 @@ from functools import partial
 
 from agent.core.cni.dependencies import CNIDependencies, listed
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, CNIError
+from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.naming import suffix
 from agent.core.cni.requests import Request
 from agent.host import veth
@@ -31,6 +32,7 @@ class Detacher:
         self._parts = parts
         self.stale: dict[str, PodInterface] = {}  # by port name; found at startup without a Pod
         self.disconnected: dict[str, PodInterface] = {}  # by port name; outside the Node's Pod CIDRs
+        self.locks = KeyedLocks()  # by port name; a repair holds one, so that it cannot undo a removal
 
     async def detach(self, request: Request) -> None:
         """Detach the container if it is attached. Raises CNIError on failure, and the runtime retries."""
@@ -43,8 +45,9 @@ class Detacher:
         ips = [ip for interface in known if interface is not None for ip in interface.ips]
         try:
             for name in names:
-                await self._parts.netlink.run(partial(veth.set_state, host_name=name, state="down"))
-                self._parts.interfaces.remove(name)
+                async with self.locks.hold(name):
+                    await self._parts.netlink.run(partial(veth.set_state, host_name=name, state="down"))
+                    self._parts.interfaces.remove(name)
                 self._parts.connectivity.uninstall_pod(name)
             # Commit even if there are no names: an earlier attempt may have stopped here.
             await self._parts.programmer.commit()

@@ -17,7 +17,7 @@ from agent.core.nodes.objects import NodeFacts
 from agent.core.nodes.podmtu import limit_pods, update_pod_mtu
 from agent.datapath.ovs.bridge import OVSBridge, PortError
 from agent.datapath.ovs.ports import UPLINK_OFPORT
-from agent.host.gateway import configure_gateway, settings_of, with_prefix, write_settings
+from agent.host.gateway import configure_gateway, mac_until_reboot, settings_of, with_prefix, write_settings
 from agent.host.netlink import Netlink
 from agent.host.transport import MissingPrerequisite, Transport, find_transport
 from agent.net.model import IPNetwork, NodeConfig, TrafficMode, TunnelUse
@@ -108,7 +108,9 @@ async def prepare_node(
         await limit_pods(bridge, netlink, egress_mtu or mtu)
     elif not chained:  # before the gateway, whose MTU shows whether this is done
         await update_pod_mtu(bridge, netlink, settings.host_gateway, mtu)
-    gateway = await bridge.ensure_gateway(settings.host_gateway, mtu=mtu)
+    gateway = await bridge.ensure_gateway(
+        settings.host_gateway, mtu=mtu, default_mac=await netlink.call(mac_until_reboot)
+    )
     gateway_ips = transport.ips if chained else tuple(cidr[1] for cidr in pod_cidrs)
     addresses = with_prefix(gateway_ips, pod_cidrs)
     for attempt in range(_GATEWAY_TRIES):  # vswitchd creates the device a moment after it numbers the port

@@ -15,13 +15,13 @@ from agent.datapath.ovs import commands
 from agent.datapath.ovs.database import Command, Database, DatabaseError, Row
 from agent.datapath.ovs.ports import (
     GATEWAY,
-    GATEWAY_OFPORT,
     TUNNEL,
-    TUNNEL_OFPORT,
     TYPE,
     Port,
     container_external_ids,
+    gateway_columns,
     pod_interface,
+    tunnel_columns,
 )
 from agent.net.model import PodInterface
 from runtime import log
@@ -54,13 +54,17 @@ class OVSBridge:
     def userspace(self) -> bool:
         return self.datapath_type == "netdev"
 
+    @property
+    def columns(self) -> dict[str, object]:
+        """The desired columns of the bridge's row."""
+        return {"datapath_type": self.datapath_type, "protocols": PROTOCOLS, "fail_mode": ["secure"]}
+
     async def ensure(self, timeout: float = 5.0) -> str:
         """Create or update the bridge, then wait for and return its datapath ID (16 hex digits).
 
         Existing external_ids are preserved, because they hold the round number.
         """
-        columns = {"datapath_type": self.datapath_type, "protocols": PROTOCOLS, "fail_mode": "secure"}
-        await self.database.transact(commands.ensure_bridge(self.name, columns))
+        await self.database.transact(commands.ensure_bridge(self.name, self.columns))
         return str(
             await self.database.wait_for(
                 f"a datapath id for the bridge {self.name}", lambda: self.datapath_id, timeout
@@ -147,6 +151,11 @@ class OVSBridge:
         bridge, row = self.database.find("Bridge", self.name), self.database.find("Port", name)
         return self._port_of(row) if bridge and row and row["_uuid"] in bridge["ports"] else None
 
+    def is_down(self, name: str) -> bool:
+        """Return whether vswitchd reports that a port's device is down or has no carrier."""
+        row = self.database.find("Interface", name)
+        return row is not None and row["link_state"] == ["down"]
+
     def _port_of(self, row: Row | None) -> Port | None:
         if row is None or not row["interfaces"]:
             return None
@@ -165,21 +174,18 @@ class OVSBridge:
                     "The port %s of %s has unreadable external_ids and is skipped", port.name, self.name
                 )
 
-    async def ensure_gateway(self, name: str = "antrea-gw0", *, mtu: int, timeout: float = 5.0) -> Port:
+    async def ensure_gateway(
+        self, name: str = "antrea-gw0", *, mtu: int, timeout: float = 5.0, default_mac: str = ""
+    ) -> Port:
         """Ensure the internal port that connects the Node to the Pod network, and return it.
 
-        Its MAC is chosen once and persisted in OVSDB. An existing gateway keeps its name.
+        An existing gateway keeps its name and MAC. A new one gets ``default_mac``, or else a random one.
         """
         existing = self._of_type(GATEWAY)
         name = existing.name if existing else name
         row = self.database.find("Interface", name)
-        mac = (_scalar(row["mac"]) if row else None) or random_mac()
-        columns = {
-            "type": "internal",
-            "ofport_request": [GATEWAY_OFPORT],
-            "mac": [mac],
-            "mtu_request": [mtu],
-        }
+        mac = (_scalar(row["mac"]) if row else None) or default_mac or random_mac()
+        columns = gateway_columns(mac, mtu)
         await self.database.transact(commands.ensure_port(self.name, name, columns, {TYPE: GATEWAY}))
         return await self.wait_ofport(name, timeout)
 
@@ -196,17 +202,13 @@ class OVSBridge:
 
         The port is recreated if its type or UDP port differs, because OVS cannot change these in place.
         """
-        options = {"key": "flow", "remote_ip": "flow"}
-        if csum and tunnel_type in ("geneve", "vxlan"):
-            options["csum"] = "true"
-        if port:
-            options["dst_port"] = str(port)
+        columns = tunnel_columns(tunnel_type, port, csum)
+        options = columns["options"]
         existing = self._of_type(TUNNEL)
         if existing is not None:
             name = existing.name
             if existing.type != tunnel_type or existing.options.get("dst_port") != options.get("dst_port"):
                 await self.delete_port(name)
-        columns = {"type": tunnel_type, "options": options, "ofport_request": [TUNNEL_OFPORT]}
         await self.database.transact(commands.ensure_port(self.name, name, columns, {TYPE: TUNNEL}))
         return await self.wait_ofport(name, timeout)
 

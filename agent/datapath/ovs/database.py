@@ -59,6 +59,7 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
         "mac_in_use",
         "mtu_request",
         "error",
+        "link_state",
         "bfd",
         "bfd_status",
     ),
@@ -255,6 +256,11 @@ class Database:
     def find(self, table: str, name: str) -> Row | None:
         """Look up a bridge, port or interface row by its unique name."""
         return self._named[table].get(name)
+
+    def has_columns(self, table: str, name: str, columns: Mapping[str, object]) -> bool:
+        """Return whether the row of this name exists and has these values."""
+        row = self.find(table, name)
+        return row is not None and all(row[column] == value for column, value in columns.items())
 
     def subscribe(self, listener: Callable[[], None]) -> Callable[[], None]:
         """Call ``listener`` after each batch of changes. Returns a function that unsubscribes."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Mapping
+from typing import Any
 
 import msgspec
 
@@ -61,6 +62,21 @@ class Port(msgspec.Struct, frozen=True):
         return "container-id" in self.external_ids and not self.leads_to(container_id, ifname)
 
 
+def gateway_columns(mac: str, mtu: int) -> dict[str, object]:
+    """Return the columns of the gateway's Interface row."""
+    return {"type": "internal", "ofport_request": [GATEWAY_OFPORT], "mac": [mac], "mtu_request": [mtu]}
+
+
+def tunnel_columns(tunnel_type: str, port: int, csum: bool) -> dict[str, Any]:
+    """Return the columns of the flow-based tunnel's Interface row."""
+    options = {"key": "flow", "remote_ip": "flow"}
+    if csum and tunnel_type in ("geneve", "vxlan"):
+        options["csum"] = "true"
+    if port:
+        options["dst_port"] = str(port)
+    return {"type": tunnel_type, "options": options, "ofport_request": [TUNNEL_OFPORT]}
+
+
 def container_external_ids(interface: PodInterface, netns: str) -> dict[str, str]:
     ids = {
         TYPE: CONTAINER,
@@ -102,10 +118,11 @@ def pod_interface(port: Port) -> PodInterface | None:
             container_id=ids["container-id"],
             mac=ids["attached-mac"].lower(),
             ips=ips,
-            ofport=port.ofport,
+            ofport=port.ofport or port.ofport_request or 0,
             pod_uid=ids.get("pod-uid", ""),
             ifname=ids.get("if-dev", _USUAL_IFNAME),
             subnet=_pool_subnet(ids),
+            netns=ids.get("net-ns", ""),
         )
     except (KeyError, ValueError):
         return None

@@ -16,12 +16,12 @@ from agent.core.cni.errors import TRY_AGAIN_LATER, CNIError
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.context import Agent
 from agent.core.interfaces import InterfaceChange
+from agent.core.statefile import StateFile
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.pods.announcer import NO_POD, Announcer, Sandbox, announced_addresses
 from agent.features.pods.fresh import FreshList
 from agent.features.pods.hold_flows import hold_flows
-from agent.features.pods.statefile import StateFile
 from agent.net.model import PodInterface
 from apis.controlplane.holds import Claim, Claims, Decision, Hold, longest_wait
 from runtime import log

@@ -97,6 +97,7 @@ class Pods(Feature, CNIProvider):
             connections=PodConnections(agent.conntrack),
         )
         self.chained = self._attacher if isinstance(self._attacher, ChainedAttacher) else None
+        self.port_locks = self._attacher.port_locks
         self._server = CNIServer(
             agent.settings.cni_socket,
             self._attacher,

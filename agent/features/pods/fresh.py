@@ -12,7 +12,7 @@ from pathlib import Path
 
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.policies.channel import ControllerChannel
-from agent.features.pods.statefile import StateFile
+from agent.core.statefile import StateFile
 from apis.controlplane.holds import MAX_ADDRESSES, AddressQuery, FreshAddresses
 from runtime import log
 from runtime.backoff import Backoff

@@ -168,6 +168,19 @@ async def test_a_stale_port_that_a_pod_has_got_again_is_not_discarded(node: Node
     assert node.has(name) == (True,) * 3
 
 
+async def test_a_new_pod_does_not_get_the_number_of_a_removed_port(node: Node) -> None:
+    agent = await node.agent()
+    name = (await agent.attach(node.request(ONE, "web"))).host_name
+    node.ovs.vsctl("del-port", name)
+    node.ovs.kill_vswitchd()
+    node.ovs.start_vswitchd()
+    request = node.request("other", "db")
+    with pytest.raises(CNIError, match="The port number 1 belongs to another Pod"):
+        await agent.attach(request)
+    await agent.attach(request)
+    assert len({each.ofport for each in node.interfaces}) == 2
+
+
 async def test_failed_removal_of_a_stale_port_is_retried(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     name = (await (await node.agent()).attach(node.request(ONE, "web"))).host_name
     node.ovs.namespace.run("ip", "link", "del", name)

@@ -17,6 +17,7 @@ class Port(msgspec.Struct, frozen=True):
     name: str
     mac: str
     is_down: bool
+    config: int = 0  # the OFPPC_ bits
 
 
 class FlowRecord(msgspec.Struct, frozen=True):
@@ -189,7 +190,7 @@ def ports(body: bytes) -> list[Port]:
         for raw in _records(body, "port", 40, length_at=4):
             number, _, mac, name, config, state = struct.unpack_from("!IH2x6s2x16sII", raw)
             text = name.split(b"\0")[0].decode(errors="replace")
-            found.append(Port(number, text, mac.hex(":"), bool(config & 1 or state & 1)))
+            found.append(Port(number, text, mac.hex(":"), bool(config & 1 or state & 1), config))
     except struct.error as error:
         raise CodecError(f"a port description breaks off: {error}") from None
     return found

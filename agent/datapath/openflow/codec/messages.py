@@ -104,6 +104,12 @@ def set_config(xid: int, miss_send_len: int = 0xFFFF) -> bytes:
     return message(SET_CONFIG, xid, struct.pack("!HH", 0, miss_send_len))
 
 
+def port_mod(xid: int, port: int, mac: str, config: int, mask: int) -> bytes:
+    """Set the OFPPC_ bits in ``mask``. The switch refuses the message unless the port has this MAC."""
+    address = bytes.fromhex(mac.replace(":", ""))
+    return message(PORT_MOD, xid, struct.pack("!I4x6s2xII", port, address, config, mask))
+
+
 def role_request(xid: int, role: int, generation: int = 0) -> bytes:
     """Encode a role request: 0 queries the role, 1 is equal, 2 master, 3 slave."""
     return message(ROLE_REQUEST, xid, struct.pack("!IH2xQ", role, 0xFFFF, generation))
