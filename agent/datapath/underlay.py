@@ -32,10 +32,12 @@ from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import PROTOCOLS, OVSBridge
 from agent.datapath.ovs.database import Database, DatabaseError
 from agent.datapath.pipeline import unixctl
+from agent.datapath.ports import close_port
 from agent.datapath.repairs import Repairs
 from agent.host.gateway import configure_gateway, link_index, write_settings
 from agent.host.hostrules import UNDERLAY as DEVICE
 from agent.host.hostwatch import HostSubscription
+from agent.host.linkstates import link_states
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.host.transport import transport_devices
@@ -196,6 +198,8 @@ class Underlay:
             "other_config": {"hwaddr": MAC},
         }
         port = {"type": "internal", "mtu_request": [mtu]}
+        if not await self._netlink.call(lambda: link_states([DEVICE])):
+            await close_port(self._bridge, DEVICE)  # vswitchd does not recreate a deleted device
         await self._database.transact(commands.ensure_bridge(DEVICE, bridge))
         await self._database.transact(commands.ensure_port(DEVICE, DEVICE, port, {}))
         await self._bridge.wait_ofport(DEVICE)

@@ -19,6 +19,7 @@ import pytest_asyncio
 import yaml
 
 from agent.core.cni import plugin
+from agent.features.antreaipam.uplink import BRIDGING_PORT, UPLINK_PORT
 from agent.host.veth import keep_kernel_out
 from agent.net.neighbors import announcement
 from apis.antrea.ippools import ALLOWED_NAMESPACES, POD_IPS, POOLS
@@ -430,6 +431,18 @@ async def test_macvlan_uses_the_ipam_plugin(network: Network, tmp_path: Path) ->
     # Another network's GC must leave the primary interfaces alone.
     call("antrea", "GC", **{"cniVersion": "1.1.0", "cni.dev/valid-attachments": []})
     await network.reaches("cidr-1", "v11-1")
+
+
+async def test_damaged_ports_and_devices_are_repaired(network: Network) -> None:
+    port = "$(ovs-vsctl list-ports br-int | grep ^v12-1)"
+    for damage in (
+        f"ovs-vsctl del-port {UPLINK_PORT}",
+        f"ip link set {BRIDGING_PORT} down",
+        f"ip link delete {BRIDGING_PORT}",
+        f"ip link delete {port}",
+    ):
+        network.lab.run_on_node("node-1", ["sh", "-ec", damage])
+        await network.reaches("plain-2", "v12-1")
 
 
 async def test_the_node_stays_reachable_without_the_agent_and_ovs(network: Network) -> None:

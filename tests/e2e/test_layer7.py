@@ -578,9 +578,10 @@ async def test_suricata_that_is_older_than_the_agents_is_reported_until_it_is_re
     await eventually(is_outdated, equals=False, timeout=90)
 
 
-async def test_a_link_to_suricata_that_is_deleted_comes_back(world: World, client: RestClient) -> None:
+@pytest.mark.parametrize("damage", ["ip link del {}", "ip link set {} down", "ovs-vsctl del-port {}"])
+async def test_a_damaged_link_to_suricata_comes_back(world: World, client: RestClient, damage: str) -> None:
     await enforce(client, policy("ingress", "c", PUBLIC))
-    assert world.lab.run_on_node("node-1", ["ip", "link", "del", "antrea-l7-tap0"]).returncode == 0
+    assert world.lab.run_on_node("node-1", damage.format("antrea-l7-tap0").split()).returncode == 0
     await keep_asking_until_reset(world)
     assert world.asks("GET /public/a")
 

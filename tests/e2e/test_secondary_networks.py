@@ -217,6 +217,25 @@ async def test_vlans_connect_and_separate_pods_and_edits_apply(cluster: Cluster)
     await cluster.allocates(red["ips"] + c["net2"]["ips"])
 
 
+async def test_damaged_ports_and_devices_are_repaired(cluster: Cluster) -> None:
+    await cluster.bridge("all", {"name": "trunk0"})
+    await cluster.pod("a", 1, "red")
+    await cluster.pod("b", 2, "red")
+    ip = (await cluster.status("b", "eth1"))["eth1"]["ips"][0]
+    await cluster.reaches("a", ip)
+    port = "$(ovs-vsctl --bare --columns=name find Port tag=101)"
+    for damage in (
+        f"ovs-vsctl del-port {port}",
+        f"ip link set {port} down",
+        f"ip link delete {port}",
+        "ovs-vsctl del-port trunk0",
+        "ip link set trunk0 down",
+        "ovs-vsctl del-br br-all",
+    ):
+        cluster.on_node(1, damage)
+        await cluster.reaches("a", ip)
+
+
 async def test_a_plugin_list_works_and_ignored_input_gets_events(cluster: Cluster) -> None:
     await cluster.bridge("all")
     ipam = {"type": "antrea", "ippools": ["v4"], "routes": [{"dst": "0.0.0.0/0"}]}

@@ -372,6 +372,31 @@ async def test_a_redirect_drops_while_its_device_is_missing(bed: Bed) -> None:
             assert bed.get("a", "b")
 
 
+@ACTIONS
+async def test_damaged_ports_and_devices_are_repaired(bed: Bed, ports: Any, device: str) -> None:
+    def is_captured() -> bool:
+        with receiving(packet_socket(bed.lab, device)) as frames:
+            return bed.get("a", "b", "/repaired", timeout=2) and any(b"/repaired" in each for each in frames)
+
+    await bed.apply("a", *ports)
+    await bed.realized()
+    damages = ["ovs-vsctl del-port {}", "ip link set {} down"]
+    if device == "tc-tap":
+        damages.append("ip link delete {}")
+    for damage in damages:
+        bed.lab.run_on_node(NODE, damage.format(device).split())
+        await eventually(is_captured, damage, timeout=90, ignoring=OSError, in_thread=True)
+
+
+async def test_the_changed_options_of_a_tunnel_are_restored(bed: Bed) -> None:
+    await bed.apply("a", {"gre": {"remoteIP": "192.0.2.9", "key": 7}})
+    await bed.realized()
+    (port,) = bed.ports()
+    bed.lab.run_on_node(NODE, ["ovs-vsctl", "set", "Interface", port, "options:key=8"])
+    get = ["ovs-vsctl", "--if-exists", "get", "Interface", port, "options:key"]
+    await eventually(lambda: bed.lab.run_on_node(NODE, get).stdout.strip(), equals='"7"', timeout=90)
+
+
 async def test_a_live_traceflow_does_not_bypass_a_redirect(bed: Bed) -> None:
     await bed.apply("a", OUT, BACK, direction="Ingress")
     await bed.realized()

@@ -182,6 +182,15 @@ def test_a_connection_outlives_charon_vswitchd_and_the_agent(cluster: Cluster) -
     assert cluster.log("node-2").count("has a new certificate") == certificates > 0
 
 
+def test_a_deleted_ipsec_port_comes_back(cluster: Cluster) -> None:
+    cluster.configure()
+    cluster.established()
+    port = port_name("node-1")
+    cluster.run("node-2", f"ovs-vsctl del-port {port}")
+    wait_until(lambda: port in cluster.run("node-2", "ovs-vsctl list-ports br-int"), timeout=PATIENCE)
+    cluster.established()
+
+
 def test_without_charon_packets_have_its_keys_or_are_dropped_and_counted(cluster: Cluster) -> None:
     cluster.configure()
     cluster.established()
@@ -321,6 +330,8 @@ def test_a_connection_outlives_wireguards_key_vswitchd_and_the_agent(cluster: Cl
         cluster.run("node-2", "ip link delete antrea-wg0")
         wait_until(lambda: key() != first, timeout=PATIENCE)
         second = key()
+        cluster.run("node-2", "ip link set antrea-wg0 down")
+        wait_until(lambda: cluster.run("node-2", "ip link show antrea-wg0 up").strip(), timeout=PATIENCE)
         cluster.lab.kill("node-2/ovs-vswitchd")
         cluster.restart_agents("node-2")
         cluster.established()

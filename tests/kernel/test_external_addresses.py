@@ -93,6 +93,9 @@ async def test_packets_of_a_vlans_addresses_take_its_gateway(hosts: tuple[Namesp
             addresses = ip(FIRST).packed + ip("8.8.8.8").packed
             await eventually(lambda: any(frame[26:34] == addresses for frame in ear.listen()), in_thread=True)
 
+        node.run("ip", "link", "set", "antrea-ext.10", "down")
+        await eventually(lambda: "UP" in link(node, "antrea-ext.10")["flags"], in_thread=True)
+
         # With the link its routes go; whoever listens is told, and asks for them again.
         changed: list[int] = []
         host.on_change(lambda: changed.append(1))

@@ -42,6 +42,11 @@ UPLINK_PORT, TAGGING_PORT = "antrea-to-vlan", "antrea-vlan"
 SETUP_TIMEOUT = 10.0  # seconds that a new Pod waits for the uplink
 _PROMISCUOUS = 0x100  # IFF_PROMISC
 _ETHERNET = 1  # ARPHRD_ETHER
+_PORTS = (  # name, number, and the peer of a patch port
+    (BRIDGING_PORT, WIRE_OFPORT, ""),
+    (UPLINK_PORT, UPLINK_OFPORT, TAGGING_PORT),
+    (TAGGING_PORT, TAGGING_OFPORT, UPLINK_PORT),
+)
 _NO_FLOODING = {"trunks": [4095]}  # a reserved VLAN ID, so that the NORMAL action skips the port
 _EXPECTED = (DatabaseError, LookupError, NftError, OSError)
 
@@ -53,6 +58,7 @@ class Uplink:
         self._agent = agent
         self._table = Table(TABLE)
         self._device = ""
+        self._alias = ""  # of BRIDGING_PORT; kept in case the link is deleted
         self._ready = asyncio.Event()
         self._problem = "it is not set up yet"
         self.loop = ReconcileLoop(
@@ -62,6 +68,11 @@ class Uplink:
             HostSubscription(self.loop.trigger_now, addresses=True, tables=(self._table,))
         )
         agent.nodes.on_change(self.loop.trigger)
+        agent.switch.database.subscribe(self._on_database)
+
+    def _on_database(self) -> None:
+        if not all(self._agent.switch.bridge.port(name) for name, _, _ in _PORTS):
+            self.loop.trigger()
 
     async def run(self) -> None:
         await self._agent.host.watch.start()
@@ -113,19 +124,19 @@ class Uplink:
                 ipr.link("set", index=link["index"], mtu=device.get("mtu"), state="up")
         if node.userspace_datapath:  # it neither completes checksums nor splits large segments
             disable_checksum_offload(HOST_END)
-        if not device["flags"] & _PROMISCUOUS:
-            # The alias records which interface to restore when bridging mode is removed.
-            ipr.link("set", index=link_index(ipr, BRIDGING_PORT), ifalias=name)
+        # The alias records which interface to restore when bridging mode is removed.
+        (port,) = ipr.link("get", ifname=BRIDGING_PORT)
+        is_promiscuous = device["flags"] & _PROMISCUOUS
+        self._alias = (port.get("ifalias") or self._alias) if is_promiscuous else name
+        if self._alias != (port.get("ifalias") or ""):
+            ipr.link("set", index=port["index"], ifalias=self._alias)
+        if not is_promiscuous:
             ipr.link("set", index=index, flags=_PROMISCUOUS, change=_PROMISCUOUS)
         return name, frozenset(indexes)
 
     async def _ensure_ports(self) -> None:
         bridge = self._agent.switch.bridge
-        for name, ofport, peer in (
-            (BRIDGING_PORT, WIRE_OFPORT, ""),
-            (UPLINK_PORT, UPLINK_OFPORT, TAGGING_PORT),
-            (TAGGING_PORT, TAGGING_OFPORT, UPLINK_PORT),
-        ):
+        for name, ofport, peer in _PORTS:
             if (port := bridge.port(name)) is None or port.ofport != ofport:
                 columns: dict[str, object] = {"type": "", "ofport_request": [ofport]}
                 if peer:

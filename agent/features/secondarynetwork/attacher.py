@@ -76,7 +76,15 @@ class Attacher:
 
     async def apply(self, primary: PodInterface, netns: str, selections: Sequence[Selection]) -> None:
         """Give the sandbox exactly the selected interfaces."""
-        obsolete, missing = plan(self._store.of_container(primary.container_id), selections)
+        existing = self._store.of_container(primary.container_id)
+        for interface in existing:
+            if interface.ready and interface.port and not await self._has_link(interface.port):
+                await self._host.call(lambda: None, netns)  # raises if the whole sandbox has ended
+                logger.warning(
+                    "Replacing the deleted interface %s of Pod %s/%s", interface.ifname, *primary.key
+                )
+                interface.ready = False
+        obsolete, missing = plan(existing, selections)
         for interface in obsolete:
             await self.delete(interface)
         for ifname, selection in missing.items():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -16,8 +16,10 @@ from agent.datapath.ports import close_port
 from agent.features.secondarynetwork import uplinks
 from agent.features.secondarynetwork.networks import NetworkError
 from agent.features.secondarynetwork.store import Interface
+from agent.host import veth
 from agent.host.hostrules import UNDERLAY
 from agent.host.hostwatch import HostSubscription
+from agent.host.linkstates import LinkState, link_states
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
 from agent.net.wellknown import SECONDARY_BRIDGE_ALIAS
@@ -47,19 +49,25 @@ class SecondaryBridge:
         self._database = primary.database
         self._table = Table("netdev antrea-secondary")
         self.subscription = HostSubscription(tables=(self._table,))
+        self.on_lost: Callable[[str], None] = lambda _: None  # gets each container that has lost a veth pair
+        self._ports: Collection[str] = ()  # as last applied
+
+    def lacks_port(self) -> bool:
+        """Return whether a port, or the whole bridge, has been removed since the last ``apply``."""
+        return any(self._database.find("Port", name) is None for name in self._ports)
 
     async def apply(self, spec: BridgeSpec | None) -> dict[str, str]:
         """Realize the bridge, or remove it. Return an error message for each unusable uplink.
 
         Raises NetworkError, DatabaseError, NftError, OSError and TimeoutError.
         """
+        self._ports = ()
         if spec is None:
             await self._table.remove()
             await self._remove_stale("", {})
             return {}
         await self._check_name(spec.name)
         usable, problems = await self._prepare_uplinks(spec)
-        self.subscription.links = frozenset(uplink.ifindex for uplink in usable)
         ports = {
             uplink.port: _Port(
                 {TYPE: OWNED, "ifindex": str(uplink.ifindex)}, {"trunks": sorted(spec.uplinks[uplink.name])}
@@ -70,13 +78,27 @@ class SecondaryBridge:
         for each in pods:
             ids = {TYPE: OWNED, "pod-namespace": each.namespace, "pod-name": each.pod, "if-dev": each.ifname}
             ports[each.port] = _Port(ids, {"tag": [each.vlan]})  # also for 0: without a tag it is a trunk
+        links = await self._set_up([*ports, *(uplink.name for uplink in usable)])
+        self.subscription.links = frozenset(link.ifindex for link in links.values())
+        for each in pods:
+            if each.ready and each.port not in links:
+                self.on_lost(each.container_id)
         await self._remove_stale(spec.name, ports)
         await self._table.replace(
             uplinks.chains(usable, {each.mac for each in pods}, self._primary.userspace)
         )
         await self._database.transact(*self._commands(spec, ports))
+        self._ports = ports.keys()
         await self._mark_device(spec.name)
         return problems
+
+    async def _set_up(self, names: Collection[str]) -> dict[str, LinkState]:
+        """Set these devices up, and return those that exist."""
+        links = await self._host.call(partial(link_states, names))
+        for name, link in links.items():
+            if not link.is_up:
+                await self._host.run(partial(veth.set_state, host_name=name, state="up"))
+        return links
 
     async def _mark_device(self, name: str) -> None:
         """Mark the bridge's own link for clean_node. On the userspace datapath, it outlives OVS."""

@@ -56,6 +56,7 @@ class SecondaryNetworkController:
         await asyncio.to_thread(self._store.load)
 
     def start(self, supervisor: Supervisor) -> None:
+        self._bridge.on_lost(self._queue.add_unless_waiting)
         self._bridge.start(supervisor)
         self._agent.interfaces.subscribe(self._on_primary)
         for interface in self._store:
@@ -117,10 +118,9 @@ class SecondaryNetworkController:
             if primary is None:
                 await self._delete_all(container_id)
                 return
-            pod, port = self._cached_pod(primary), self._agent.switch.bridge.port(primary.name)
-            if pod is None or port is None:
+            if (pod := self._cached_pod(primary)) is None:
                 return
-            netns = port.external_ids.get("net-ns", "")
+            netns = primary.netns
             try:
                 await self._apply(pod, primary, netns)
             except NetworkError as error:

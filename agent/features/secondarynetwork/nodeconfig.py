@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -103,7 +103,16 @@ class BridgeController:
             reflector = Reflector(agent.kube, "/apis/crd.antrea.io/v1alpha1/antreanodeconfigs", self._configs)
             supervisor.start("antreanodeconfigs", reflector.run)
         agent.host.watch.follow(self._bridge.subscription)
+        agent.switch.database.subscribe(self._on_database)
         supervisor.start("secondary-bridge", self._loop.run)
+
+    def on_lost(self, listener: Callable[[str], None]) -> None:
+        """Set the function that gets the ID of each container whose veth pair has been deleted."""
+        self._bridge.on_lost = listener
+
+    def _on_database(self) -> None:
+        if self._bridge.lacks_port():
+            self._loop.trigger()
 
     def trigger(self) -> None:
         self._loop.trigger()

@@ -16,6 +16,7 @@ from agent.datapath.ports import close_port
 from agent.features.trafficcontrol.objects import PortSpec
 from agent.host import veth
 from agent.host.gateway import link_index
+from agent.host.linkstates import link_states
 from agent.host.offload import disable_checksum_offload
 from agent.net.wellknown import TUNNEL_PORTS
 
@@ -78,7 +79,7 @@ class Ports:
                 raise UnusablePort("Antrea uses it for another purpose; choose another name")
             await self._bridge.wait_ofport(spec.name)
             return  # the administrator has attached it, and manages it
-        if port is not None and port.type != spec.type:
+        if port is not None and (port.type, port.options) != (spec.type, dict(spec.options)):
             await self._close(spec.name)
         if spec.remote is None:
             await self._ensure_link(spec)
@@ -90,18 +91,20 @@ class Ports:
 
     async def _ensure_link(self, spec: PortSpec) -> None:
         host, name = self._agent.host, spec.name
-        index = await host.run(lambda ipr: next(iter(ipr.link_lookup(ifname=name)), 0))
+        index, is_up = (await host.call(lambda: link_states([name]))).get(name, (0, False))
         port = self._bridge.port(name)
         if spec.type == "internal":
             if index and port is None:
                 raise UnusablePort("a device of that name exists; use `device`, or choose another name")
+            if not index and name in self._links and self._agent.switch.programmer.has_flows:
+                await self._close(name)  # vswitchd does not recreate a deleted device
         elif port is None or not index or self._links.get(name, index) != index:
             await self._close(name)  # the userspace datapath would keep reading a deleted device
             if not index:
                 raise UnusablePort("it does not exist; create it on the Node")
             await host.run(functools.partial(_require_unused, index))
         await self._attach(spec)
-        if self._links.get(name) != index:
+        if self._links.get(name) != index or not is_up:
             self._links[name] = await host.run(functools.partial(_configure, name, self._agent.node.mtu))
         elif spec.type == "internal" and self._agent.node.userspace_datapath:
             # The tap device outlives vswitchd, and OVS 3.5 turns its offload on at each start.
