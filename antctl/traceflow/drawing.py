@@ -17,6 +17,7 @@ from typing import Any
 from antctl.output.terminal import wrapped
 from antctl.traceflow.ends import end_text
 from antctl.traceflow.steps import steps_of
+from apis.antrea.traceflows import PORT_FAULTS
 
 BEGIN, WAY, ARRIVED, STOPPED = "●", "│", "▼", "✗"
 MARKS = {"Dropped": STOPPED, "Rejected": STOPPED, "Delivered": ARRIVED, "ForwardedOutOfNetwork": ARRIVED}
@@ -53,6 +54,8 @@ def step_text(step: Document, source: str) -> str:
     if component == "SpoofGuard":
         address = step.get("srcPodIP")
         return f"sent by {source}" + (f" ({address})" if address and address != source else "")
+    if state := PORT_FAULTS.get(step.get("componentInfo", "")):
+        return f"dropped: the port{' of ' + step['pod'] if step.get('pod') else ''} is {state}"
     if component == "NetworkPolicy":
         return _decision(step)
     if component == "LB" and action == "Rejected":

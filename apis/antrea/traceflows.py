@@ -62,6 +62,9 @@ class Action(enum.StrEnum):
 TO_OTHER_CLUSTER: Final = "Multicluster"  # the componentInfo of a packet that leaves through a gateway
 TUNNEL_GUARD: Final = "TunnelGuard"  # the componentInfo of a Pod's tunnel packet, which Nodes drop
 HOLD: Final = "Hold"  # the componentInfo of a packet that a new Pod's hold drops
+# The componentInfo of a packet whose port does not work, with the port's state.
+PORT_MISSING, PORT_DOWN = "PortMissing", "PortDown"
+PORT_FAULTS: Final = {PORT_MISSING: "missing", PORT_DOWN: "down"}
 DENIED: Final = frozenset({Action.DROPPED, Action.REJECTED})
 ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import BridgingProvider, EgressProvider
@@ -10,6 +12,7 @@ from agent.features.traceflow.controller import Traceflows
 from agent.features.traceflow.deciders import RuleLookup
 from agent.features.traceflow.flows import TraceflowFlows
 from agent.features.traceflow.observations import Observer
+from agent.features.traceflow.ports import port_fault
 from agent.net.model import IPAddress
 from runtime.tasks import Supervisor
 
@@ -28,6 +31,7 @@ class Traceflow(Feature):
             RuleLookup(switch.ids, agent.policies),
             self._is_pod,
             egresses,
+            partial(port_fault, switch.bridge, agent.interfaces, node),
         )
         self._traceflows = Traceflows(
             agent.kube,

@@ -54,7 +54,9 @@ class Observer:
         policies: Policies,
         is_pod: Callable[[IPAddress], bool],
         egresses: Egresses | None,
+        port_fault: Callable[[int], Observation | None] = lambda _: None,
     ) -> None:
+        self.port_fault = port_fault
         self._node = node
         self._tables = dict(enumerate(layout.tables))
         self._interfaces = interfaces
@@ -74,7 +76,9 @@ class Observer:
         table = self._tables[event.table]
         sent_here = in_port == sender != 0
         steps = [self._entry(event, packet, sent_here), *self._allowed(event, packet, registers)]
-        if table is t.OUTPUT:
+        if table is t.OUTPUT and (fault := self.port_fault(r.TARGET_PORT.read(registers))):
+            steps.append(fault)
+        elif table is t.OUTPUT:
             balanced = any(step.component == Component.LB for step in steps)
             steps += self._leaving(event, packet, registers, by_host and sent_here and not balanced)
         elif (denied := self._denied(table, packet, registers)) is not None:

@@ -27,7 +27,7 @@ from agent.features.traceflow.observations import SENDER, Observer
 from agent.features.traceflow.request import ResolvedPeer, Untraceable
 from agent.net.model import IPAddress, NodeConfig
 from agent.net.packet import Packet, address
-from apis.antrea.traceflows import CapturedPacket, NodeResult, Phase, Traceflow
+from apis.antrea.traceflows import PORT_FAULTS, CapturedPacket, NodeResult, Phase, Traceflow
 from client.errors import ApiError, ConnectionFailed
 from client.resources import TRACEFLOWS
 from client.rest import RestClient
@@ -125,6 +125,8 @@ class RunningTrace:
         if spec.live_traffic or far is None:
             return None
         request.injected_packet(spec, pod, far)  # validate early
+        if fault := around.observer.port_fault(pod.ofport):
+            raise Untraceable(f"the Pod cannot send because its port is {PORT_FAULTS[fault.component_info]}")
         return far
 
     async def _observe(self, far: ResolvedPeer | None) -> None:

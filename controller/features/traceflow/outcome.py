@@ -9,6 +9,7 @@ from apis.antrea.traceflows import (
     DENIED,
     ENDS,
     HOLD,
+    PORT_FAULTS,
     TO_OTHER_CLUSTER,
     TUNNEL_GUARD,
     Action,
@@ -55,6 +56,12 @@ def ending(trace: Traceflow) -> str:
 
 
 def _denial_cause(step: Observation, destination: End) -> str:
+    if state := PORT_FAULTS.get(step.component_info):
+        port = f"the port of Pod {step.pod}" if step.pod else "a port on its path"
+        return (
+            f"because {port} is {state}. The agent repairs the Node's side of a port, and `antctl status` "
+            "says if it cannot"
+        )
     if step.component == Component.LB:
         service = f"Service {destination}" if destination.service else "the Service"
         return (

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from apis.antrea.traceflows import Action, Component, NodeResult, Observation, Traceflow
+from apis.antrea.traceflows import PORT_FAULTS, Action, Component, NodeResult, Observation, Traceflow
 
 PodLookup = Callable[[str], Awaitable[str]]
 """Returns NAMESPACE/NAME of the Pod with an IP address, or an empty string."""
@@ -51,7 +51,7 @@ def _precedes_capture(step: Observation) -> bool:
 
 def _additional_fields(step: Observation, result: NodeResult) -> Iterator[tuple[str, str]]:
     """Yield the attribute and the JSON key of each field that upstream leaves empty in this step."""
-    if step.action == Action.DELIVERED:
+    if step.action == Action.DELIVERED or step.component_info in PORT_FAULTS:
         yield "pod", "pod"
     if step.component_info.endswith("DefaultRule"):
         yield "network_policy", "networkPolicy"
