@@ -30,7 +30,8 @@ from agent.datapath.pipeline import conntrack
 from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.registers import ZONE
 from agent.features.flowexport.counters import Counters
-from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.kernel import KernelConntrack
+from agent.features.flowexport.lookups import Lookups
 from agent.features.flowexport.userspace import UserspaceConntrack
 from agent.host.conntrack import connect, dump
 from benchmarks import common

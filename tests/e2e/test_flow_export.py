@@ -7,8 +7,10 @@ import itertools
 import json
 import os
 import re
+import select
 import signal
 import socket
+import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -18,6 +20,7 @@ from typing import Any
 import pytest
 
 from agent.core.suricata.settings import SOCKET
+from apis.flow import outcome
 from apis.flow.record import EndReason, FlowType, PolicyType, RuleAction
 from client import resources
 from lab.addressing import OUTSIDE
@@ -374,6 +377,77 @@ def test_denied_connections_name_who_denied(lab: Lab, world: World, collector: C
             assert collector.expect("node-1", port, flow_end_reason=EndReason.IDLE_TIMEOUT).octet_total_count
             for flow in collector.records("node-1", port):  # none calls it allowed
                 assert {name: getattr(flow, name) for name in fields} == fields
+
+
+def refused(pod: LabPod | None, address: str, port: int) -> int:
+    with opened(pod, address) as sock, pytest.raises(ConnectionRefusedError):
+        source_port: int = sock.getsockname()[1]
+        sock.connect((address, port))
+    return source_port
+
+
+def test_records_prove_whether_a_connection_was_answered(
+    lab: Lab, world: World, collector: Collector
+) -> None:
+    a, b, c = (world.pods[name] for name in "abc")
+    both, expected = ("node-1", "node-2"), {}
+    with ExitStack() as stack:
+        for remote, local in zip(b.ips, c.ips, strict=True):
+            ask(a, remote)  # neighbors and tunnels are found
+            expected[refused(a, remote, fresh_port())] = both, "refused"
+            expected[refused(a, local, fresh_port())] = both[:1], "refused"
+
+            server, client = (stack.enter_context(opened(pod, remote)) for pod in (b, a))
+            server.listen(0)
+            target = remote, server.getsockname()[1]
+            client.connect(target)
+            with server.accept()[0] as accepted:
+                accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            with pytest.raises(ConnectionResetError):
+                client.recv(1)
+            expected[client.getsockname()[1]] = both, "answered"
+
+            stack.enter_context(opened(a, remote)).connect(target)  # the full queue now drops each SYN
+            wait_until(lambda server=server: select.select([server], [], [], 0)[0])
+            expected[knock(a, *target)] = both, "unanswered"
+
+            sink = stack.enter_context(opened(b, remote, socket.SOCK_DGRAM))
+            expected[knock(a, remote, sink.getsockname()[1], socket.SOCK_DGRAM)] = both, ""
+        for port, (nodes, result) in expected.items():
+            reason = EndReason.IDLE_TIMEOUT if result in ("unanswered", "") else EndReason.END_OF_FLOW
+            for node in nodes:
+                assert outcome.derive(collector.expect(node, port, flow_end_reason=reason)) == result
+                assert set(map(outcome.derive, collector.records(node, port))) <= {result, "connecting"}
+
+
+def test_a_refused_connection_names_its_service(lab: Lab, world: World, collector: Collector) -> None:
+    a, node = world.pods["a"], "172.31.0.1"
+    ports = [{"port": 80, "targetPort": (closed := fresh_port()), "nodePort": 31999}]
+    spec = {"type": "NodePort", "selector": {"pod": "b"}, "ports": ports, "clusterIP": "10.96.0.199"}
+    named = {"destination_service_port_name": "x/closed", "destination_transport_port": closed}
+
+    def connects(pod: LabPod | None, address: str, port: int) -> bool:
+        with opened(pod, address) as sock:
+            sock.settimeout(2)
+            return sock.connect_ex((address, port)) == 0
+
+    with inside(world.pods["b"].netns):
+        server = socket.create_server(("", closed))
+    with server, applied(lab, manifest("Service", "closed", spec, namespace="x")):
+        ways = (a, spec["clusterIP"], 80), (None, node, 31999)
+        with outside(lab):
+            # A Service that is not ready refuses connections too.
+            wait_until(lambda: all(connects(*way) for way in ways), timeout=120)
+            server.close()
+            inner, outer = (refused(*way) for way in ways)
+        for port, source in (inner, a.ips[0]), (outer, OUTSIDE[4]):
+            flow = collector.expect("node-1", port, flow_end_reason=EndReason.END_OF_FLOW, **named)
+            assert (flow.source_ip, flow.destination_ip) == (source, world.pods["b"].ips[0])
+            assert outcome.derive(flow) == "refused"
+    remote = collector.expect(
+        "node-2", flow.proxy_snat_port, source_ip=flow.proxy_snat_ip, flow_end_reason=EndReason.END_OF_FLOW
+    )
+    assert outcome.derive(remote) == "refused"
 
 
 def test_egress_is_named_to_the_collector_of_the_configuration(lab: Lab, world: World) -> None:

@@ -19,10 +19,12 @@ from tests.e2e.flowlab import Collector
 from tests.e2e.layer7lab import HTTP, answered
 from tests.e2e.test_flow_export import (  # noqa: F401
     collector,
+    test_a_refused_connection_names_its_service,
     test_clients_outside_are_known_behind_a_node_port,
     test_denied_connections_name_who_denied,
     test_packets_and_bytes_are_counted_exactly,
     test_records_name_pods_services_and_rules,
+    test_records_prove_whether_a_connection_was_answered,
     world,
 )
 from tests.e2e.test_layer7 import World

@@ -11,6 +11,8 @@ connection   per-connection state
 backlog      schedules each collector's records
 checkpoint   each collector's progress, for the next agent
 entries      parses conntrack netlink messages
+lookups      finds the kernel's entries for a connection's NAT
+refusals     the entries that the kernel deletes when a reset answers their SYN
 places       classifies IPs
 clock        converts monotonic time to wall-clock time
 flows        OpenFlow flows that identify allowed connections and denied packets

@@ -17,6 +17,7 @@ from agent.features.flowexport.checkpoint import MAX_CONNECTIONS, Checkpoint
 from agent.features.flowexport.connection import CLOSED, Connection, Counts, Way
 from agent.features.flowexport.metrics import Loss, Losses
 from agent.features.flowexport.shards import Sharded
+from apis.flow.outcome import HANDSHAKE_TIMEOUT
 from apis.flow.record import EndReason, Flow
 from apis.structs import plain_stores
 
@@ -87,6 +88,7 @@ class Backlog:
         # A change is up to one interval old when it is noticed, and polls are not punctual.
         active = polled - self._active + 1.5 * interval
         idle = polled - max(self._idle, interval) + 0.5 * interval
+        overdue = polled - HANDSHAKE_TIMEOUT
         batch: list[Flow] = []
         for turn in range(1, len(self._turns) + 1):
             connection = self._turns.popleft()
@@ -99,7 +101,10 @@ class Backlog:
                     reason = _END
                 elif 0 < waiting.since <= active - CLOSING_POLLS * interval:
                     reason = _ACTIVE
-            elif connection.changed <= idle:
+            # An idle record of a SYN means that it was not answered, so it waits until that is clear.
+            elif connection.changed <= idle and (
+                connection.state != "SYN_SENT" or connection.start <= overdue
+            ):
                 reason = _IDLE
             elif 0 < waiting.since <= active:
                 reason = _ACTIVE

@@ -28,7 +28,8 @@ from agent.features.flowexport.history import Pods, Rules
 from agent.features.flowexport.http.listener import Listener
 from agent.features.flowexport.http.mirror import Mirror
 from agent.features.flowexport.http.requests import Requests
-from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.kernel import KernelConntrack
+from agent.features.flowexport.lookups import Lookups
 from agent.features.flowexport.places import AddressClassifier
 from agent.features.flowexport.tracker import Tracker
 from agent.features.flowexport.userspace import UserspaceConntrack
@@ -86,7 +87,7 @@ class Exporter:
         self._conntrack: KernelConntrack | UserspaceConntrack = (
             UserspaceConntrack(self._tracker, self._programmer.restoration.control, self._counters)
             if node.userspace_datapath
-            else KernelConntrack(self._tracker, self._lookups)
+            else KernelConntrack(self._tracker, self._lookups, self._losses)
         )
         self._requests: Requests | None = None
 

@@ -9,7 +9,6 @@ poll that lists them, so every packet is either counted by that poll or wakes it
 from __future__ import annotations
 
 import asyncio
-import socket
 import sys
 import time
 from collections import defaultdict
@@ -17,11 +16,12 @@ from collections.abc import Iterator
 from itertools import chain, combinations, islice
 from typing import Any
 
-from agent.config.flowexport import PROTOCOLS
-from agent.datapath.pipeline.registers import ASLEEP_MARK, SNAT_ZONE, TURN_MARK, ZONE
-from agent.features.flowexport import clock, entries
-from agent.features.flowexport.connection import Connection, Way
+from agent.datapath.pipeline.registers import ASLEEP_MARK, TURN_MARK, ZONE
+from agent.features.flowexport import clock, metrics
+from agent.features.flowexport.connection import Connection
 from agent.features.flowexport.entries import ASSURED, LENGTHS, TCP_STATES, Shape
+from agent.features.flowexport.lookups import Lookups
+from agent.features.flowexport.refusals import Refusal, Refusals
 from agent.features.flowexport.shards import SHARDS, Sharded
 from agent.features.flowexport.tracker import Tracker
 from agent.host import conntrack
@@ -47,35 +47,6 @@ _KNOWN_TURNS = frozenset((_AWAKE, *TURNS))
 _KEY_START, _KEY_END = conntrack.HEADERS, conntrack.HEADERS + len(_OURS[0])
 
 
-class Lookups:
-    """Looks up individual kernel conntrack entries. A netlink error counts as not found."""
-
-    def __init__(self) -> None:
-        self._socket: socket.socket | None = None
-
-    def find(self, way: Way, zone: int = 0) -> tuple[Way, Way] | None:
-        if way[0] not in PROTOCOLS.values():
-            return None
-        try:
-            self._socket = self._socket or conntrack.connect()
-            found = conntrack.find(self._socket, entries.version_of(way), entries.encode_way(way), zone)
-            if found is not None:
-                return entries.decode_way(found[conntrack.ORIGINAL]), entries.decode_way(
-                    found[conntrack.REPLY]
-                )
-        except (OSError, ValueError):
-            self.close()
-        return None
-
-    def snat(self, way: Way) -> tuple[Way, Way] | None:
-        return self.find(way, SNAT_ZONE[entries.version_of(way)])
-
-    def close(self) -> None:
-        if self._socket is not None:
-            self._socket.close()
-            self._socket = None
-
-
 @plain_stores
 class _Entry(Connection, kw_only=True):
     key: bytes
@@ -87,10 +58,12 @@ class _Entry(Connection, kw_only=True):
 
 
 class KernelConntrack:
-    def __init__(self, tracker: Tracker, lookups: Lookups) -> None:
+    def __init__(self, tracker: Tracker, lookups: Lookups, losses: metrics.Losses | None = None) -> None:
         self.known = Sharded[bytes, _Entry]()
         self._tracker = tracker
+        self._lookups = lookups
         self._snat = lookups.snat
+        self._refusals = Refusals(losses or metrics.Losses())
         self._shapes: defaultdict[int, list[Shape]] = defaultdict(list)  # by length
         self._problems: dict[str, str] = {}
         self._poll = 0
@@ -103,6 +76,7 @@ class KernelConntrack:
     async def poll(self) -> None:
         """Dump conntrack and report new, changed and ended connections to the tracker. Raises OSError."""
         await asyncio.to_thread(self._prepare)
+        self._refusals.listen()
         self._poll += 1
         self._epoch = clock.epoch()
         complete, self._complete = self._complete, False
@@ -113,16 +87,19 @@ class KernelConntrack:
             expected = chain(self._by_turn.pop(_AWAKE, ()), self._by_turn.pop(turn, ()))
             await self._put_to_sleep(calm, turn << _FIRST_TURN, pace)
             await self._list(_TURN_MASK & ~(turn << _FIRST_TURN), pace)
+            await self._take_refusals(pace)
             await self._end_missing(expected, turn, pace)
         else:
             self._by_turn.clear()
             await self._list(0, pace)
+            await self._take_refusals(pace)
             await self._tracker.sweep(self.known, self._poll)
         self._complete = True
 
     async def forget(self) -> None:
         self._by_turn.clear()
         self._calm.clear()
+        self._refusals.close()
         await self._tracker.sweep(self.known, -1)
 
     def _prepare(self) -> None:
@@ -147,6 +124,41 @@ class KernelConntrack:
                     self._read(data)
                     if pace.due():
                         await pace.yield_to_loop()
+
+    async def _take_refusals(self, pace: Pace) -> None:
+        """Report refused connections. Call it after the dump, which may have listed or missed them."""
+        ours, deleted = [], self._lookups.deleted
+        try:
+            for each in self._refusals.read():
+                if each.zone in ZONE.values():
+                    ours.append(each)
+                else:  # the reset has also deleted the entries for the connection's NAT
+                    ways = each.original, each.reply
+                    deleted[each.zone, each.original] = deleted[each.zone, each.reply] = ways
+                if pace.due():
+                    await pace.yield_to_loop()
+            for each in ours:
+                self._refuse(each)
+                if pace.due():
+                    await pace.yield_to_loop()
+        finally:
+            deleted.clear()
+
+    def _refuse(self, refusal: Refusal) -> None:
+        key = refusal.message[_KEY_START : _KEY_END + 2 * LENGTHS(refusal.message)[1]]
+        shard = self.known.of(key)
+        connection: Connection
+        if key in shard and shard[key].stamp == refusal.stamp:  # a poll has seen its SYN
+            connection = shard.pop(key)
+        else:
+            connection = Connection(refusal.original, *refusal.reply[1:3], self._start(refusal.stamp))
+        if not connection.allowed:
+            self._tracker.admit(connection, refusal.mark, 0, False, self._snat)
+        self._tracker.update(connection, refusal.counts, "CLOSE")
+        self._tracker.end(connection)
+
+    def _start(self, stamp: int) -> float:
+        return stamp / 1e9 - self._epoch if stamp else time.monotonic()
 
     async def _end_missing(self, expected: Iterator[_Entry], turn: int, pace: Pace) -> None:
         while batch := list(islice(expected, _BATCH)):
@@ -203,7 +215,7 @@ class KernelConntrack:
             self._tracker.end(entry)
             entry = None
         if entry is None:
-            start = stamp / 1e9 - self._epoch if stamp else time.monotonic()
+            start = self._start(stamp)
             entry = _Entry(values[:5], values[5], values[6], start, key=key, shape=shape, stamp=stamp)
             self.known.of(key)[key] = entry
         entry.shape = shape

@@ -40,7 +40,7 @@ SENT = _counter("flow_records_sent", "Flow records sent to the collector.", "des
 DROPPED = _counter(
     "flow_export_dropped",
     "Flow records, packets and HTTP requests that were not exported. The reason is `backlog`, `send`, "
-    "`deleted`, `denied`, `http` or `mirror`.",
+    "`deleted`, `denied`, `refused`, `http` or `mirror`.",
     "reason",
 )
 POLL = histogram(
@@ -55,6 +55,7 @@ class Loss(enum.Enum):
     SEND = "records: the connection to a collector failed while they were sent"
     DELETED = "records: their destination was deleted while its collector was away"
     DENIED = "denied packets: there are too many different ones"
+    REFUSED = "bursts of refused connections: too many came between two polls"
     HTTP = "HTTP requests: too many wait, they are too long, or their connection is not exported"
     MIRROR = "copies of packets: Suricata does not keep up; annotate fewer Pods"
 

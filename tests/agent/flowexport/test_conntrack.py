@@ -17,7 +17,8 @@ from agent.datapath.pipeline import unixctl
 from agent.datapath.pipeline.cookies import Category
 from agent.features.flowexport import flows, kernel
 from agent.features.flowexport.counters import Counters
-from agent.features.flowexport.kernel import KernelConntrack, Lookups
+from agent.features.flowexport.kernel import KernelConntrack
+from agent.features.flowexport.lookups import Lookups
 from agent.features.flowexport.userspace import UserspaceConntrack
 from agent.host import conntrack
 from agent.host.gateway import write_settings
