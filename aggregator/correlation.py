@@ -1,8 +1,8 @@
 """Join the two nodes' records of each connection, and decide when to export the result.
 
 A record is exported at once when a connection is new and complete, has ended, or has HTTP requests. Other
-updates wait for the active timeout. Deadlines use the caller's clock, and a node's timestamps are compared
-only with its own.
+updates wait for the active timeout. A connection in its TCP handshake waits for its outcome, so that sums
+count it once. Deadlines use the caller's clock, and a node's timestamps are compared only with its own.
 """
 
 from __future__ import annotations
@@ -14,12 +14,15 @@ import msgspec
 
 from aggregator import record_merge
 from aggregator.incidents import Incidents
+from apis.flow import outcome
+from apis.flow.outcome import CONNECTING, NOT_ESTABLISHED
 from apis.flow.record import EndReason, Flow, FlowType, RuleAction
 from apis.structs import plain_stores
 
 Key = tuple[str, str, int, int, int]
 SOURCE, DESTINATION, BOTH = 1, 2, 3
 CLOCKS_APART = 120  # seconds
+OUTCOME_WAIT = 40  # seconds; covers the handshake timeout, and the default idle timeout and polls of an agent
 _INTER_NODE, _FROM_EXTERNAL = FlowType.INTER_NODE.value, FlowType.FROM_EXTERNAL.value
 _ENDED, _ALLOW = EndReason.END_OF_FLOW.value, RuleAction.ALLOW.value
 
@@ -34,6 +37,8 @@ class Connection(msgspec.Struct, gc=False):
     requests_side: int  # both nodes may see the HTTP requests; the first to report some counts
     offset: int = 0  # the clock offset that converts the destination Node's times to the source Node's
     told: bool = False  # the sinks have ``flow``, which must not change any more
+    source_outcome: str = ""
+    destination_outcome: str = ""
 
     def current(self) -> Flow:
         """Return the record that accumulates this connection's traffic since its last export.
@@ -44,6 +49,15 @@ class Connection(msgspec.Struct, gc=False):
             self.flow, self.told = self.flow.__copy__(), False  # type: ignore[attr-defined]
             record_merge.begin_interval(self.flow)
         return self.flow
+
+    def update_outcome(self, half: Flow, side: int) -> None:
+        """Set the outcome of ``flow``. The source's Node decides, because a reply can be lost on its way."""
+        if side & SOURCE:
+            self.source_outcome = outcome.updated(self.source_outcome, outcome.derive(half))
+        else:
+            self.destination_outcome = outcome.updated(self.destination_outcome, outcome.derive(half))
+        flow = self.flow
+        flow.outcome = "" if outcome.is_denied(flow) else self.source_outcome or self.destination_outcome
 
 
 class Correlator:
@@ -56,6 +70,7 @@ class Correlator:
         self.connections: OrderedDict[Key, Connection] = OrderedDict()  # the longest silent first
         self._unpaired: OrderedDict[Key, float] = OrderedDict()  # since when they wait for the other half
         self._unexported: OrderedDict[Key, float] = OrderedDict()  # time of the oldest pending update
+        self._connecting: OrderedDict[Key, float] = OrderedDict()  # since when they wait for an outcome
         self._enrich = enrich
         self._emit = emit
         self._incidents = incidents
@@ -102,8 +117,9 @@ class Correlator:
             record_merge.count_at_source(half, half)
         if side & DESTINATION:
             record_merge.count_at_destination(half, half)
+        known.update_outcome(half, side)
         if side == BOTH:
-            self._export_connection(key, known)
+            self._export_or_hold(key, known, now)
         else:
             self._unpaired[key] = now
 
@@ -113,6 +129,10 @@ class Correlator:
         self.connections.move_to_end(key)
         if urgent := not known.sides & side:
             self._join(key, known, half, side)
+        before = flow.outcome
+        known.update_outcome(half, side)
+        if flow.outcome != before and (before in NOT_ESTABLISHED or flow.outcome in NOT_ESTABLISHED):
+            urgent = True
         if half.http_vals and known.requests_side in (0, side):
             if flow.http_vals:
                 self._export_connection(key, known)
@@ -132,8 +152,8 @@ class Correlator:
             flow.flow_end_seconds = end
         if known.sides != BOTH and key in self._unpaired:
             return
-        if urgent:
-            self._export_connection(key, known)
+        if urgent or key in self._connecting:
+            self._export_or_hold(key, known, now)
         elif flow.packet_delta_count or flow.reverse_packet_delta_count or flow.flow_end_reason != _ENDED:
             self._unexported.setdefault(key, now)
 
@@ -161,12 +181,14 @@ class Correlator:
         """Handle the timeouts of at most ``most`` connections. Return whether more may be due."""
         for _ in range(most):
             if key := _oldest(self._unpaired, now - self.patience):
-                self._export_connection(key, self.connections[key])
+                self._export_or_hold(key, self.connections[key], now)
                 flow = self.connections[key].flow
                 if flow.source_pod_name and flow.destination_pod_name:  # kubelet's probes have one half only
                     text = "Only one node has reported the flow from %s to %s, which goes out as it is"
                     self._incidents.note("unpaired", text, flow.source_ip, flow.destination_ip)
-            elif key := _oldest(self._unexported, now - self.active):
+            elif key := (
+                _oldest(self._unexported, now - self.active) or _oldest(self._connecting, now - OUTCOME_WAIT)
+            ):
                 self._export_connection(key, self.connections[key])
             elif (key := next(iter(self.connections), None)) and self.connections[
                 key
@@ -179,14 +201,22 @@ class Correlator:
     def export_pending(self, most: int) -> bool:
         """Export up to ``most`` connections' pending updates, due or not. Return whether more may remain."""
         for _ in range(most):
-            key = next(iter(self._unpaired or self._unexported), None)
+            key = next(iter(self._unpaired or self._unexported or self._connecting), None)
             if key is None:
                 return False
             self._forget(key)
         return True
 
+    def _export_or_hold(self, key: Key, known: Connection, now: float) -> None:
+        if known.flow.outcome != CONNECTING:
+            self._export_connection(key, known)
+            return
+        self._unpaired.pop(key, None)
+        self._unexported.pop(key, None)
+        self._connecting.setdefault(key, now)
+
     def _export_connection(self, key: Key, known: Connection) -> None:
-        if self._unpaired.pop(key, None) is None:
+        if self._unpaired.pop(key, None) is None and self._connecting.pop(key, None) is None:
             self._unexported.pop(key, None)
         flow, known.told = known.flow, True
         self._enrich(flow)
@@ -196,7 +226,7 @@ class Correlator:
 
     def _forget(self, key: Key) -> None:
         known = self.connections.pop(key)
-        if key in self._unpaired or key in self._unexported:
+        if key in self._unpaired or key in self._unexported or key in self._connecting:
             self._export_connection(key, known)
 
 

@@ -12,6 +12,7 @@ from aggregator.correlation import Correlator
 from aggregator.incidents import Incidents
 from aggregator.metadata import Metadata
 from aggregator.sink import Sink
+from apis.flow import outcome
 from apis.flow.batch import Batch
 from apis.flow.record import Flow
 from runtime.pace import Pace
@@ -71,6 +72,7 @@ class Pipeline:
             for flow in sound:
                 if bool(flow.source_pod_name) != bool(flow.destination_pod_name):
                     flow.flow_direction = EGRESS if flow.source_pod_name else INGRESS
+                flow.outcome = outcome.derive(flow)
                 self.metadata.enrich(flow)
             self._ready += sound
         else:

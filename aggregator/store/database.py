@@ -108,7 +108,7 @@ class Database:
         with self._open() as database:
             question.execute(database)
             while (row := database.fetchone()) and len(rows) < question.limit and size < ANSWER_BYTES:
-                flow = FlowSum(*row[1:])
+                flow = FlowSum(*row[1:-1], outcome=row[-1])
                 size += len(flow.http_vals) + len(flow.source_pod_labels) + len(flow.destination_pod_labels)
                 rows.append((row[0], flow))
         return Answer(rows, row is not None, self.newest)

@@ -20,6 +20,7 @@ from aggregator.sinks.batching import Unavailable
 from aggregator.store.database import Answer
 from aggregator.store.sink import FlowStore
 from apis.flow import words
+from apis.flow.outcome import UNKNOWN
 from apis.flow.query import GROUP, QUERY_VERSION, VERSION, FlowQuery
 from apis.flow.record import Flow
 from apiserver import errors
@@ -52,6 +53,7 @@ FLOWS = ResourceInfo(
         Column("Destination", lambda document: words.destination_with_domain(_flow(document))),
         Column("Port", lambda document: words.port(_flow(document))),
         Column("Verdict", lambda document: words.verdict(_flow(document))),
+        Column("Outcome", lambda document: _flow(document).outcome or UNKNOWN),
     ),
 )
 _TYPE = {"kind": FLOWS.kind, "apiVersion": FLOWS.api_version}

@@ -1,16 +1,45 @@
-"""SQL conditions for ports, protocols and labels. All functions raise ValueError for invalid text."""
+"""SQL conditions for ports, protocols, outcomes and labels. Invalid text raises ValueError."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from apis import labels
+from apis.flow import outcome as o
+from apis.flow.record import EndReason, RuleAction
 from apis.flow.words import PROTOCOLS, WITH_PORTS
 
 MAX_TERMS = 32  # of one filter
 PORT = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(tcp|udp|sctp))?", re.IGNORECASE)
 PROTOCOL_NUMBERS = {name.lower(): str(number) for number, name in PROTOCOLS.items()} | {"icmp": "1, 58"}
+
+DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleAction) >= {RuleAction.DROP:d}"
+
+
+def _sized(octets: str, packets: str, ipv4: Sequence[int], ipv6: Sequence[int]) -> str:
+    """Match if every packet has one of the sizes of its IP version."""
+    four, six = (" OR ".join(f"{octets} / {packets} = {size}" for size in sizes) for sizes in (ipv4, ipv6))
+    return f"({packets} > 0 AND if(contains(destinationIP, ':'), {six}, {four}))"
+
+
+_ONLY_RESETS = _sized("reverseOctetTotalCount", "reversePacketTotalCount", o.RESET_SIZES[4], o.RESET_SIZES[6])
+_ONLY_SYNS = _sized("octetTotalCount", "packetTotalCount", [o.SYN_SIZE[4]], [o.SYN_SIZE[6]])
+# A record's outcome. One that an older aggregator has stored gets it by the rules of ``outcome.derive``.
+OUTCOME = f"""CASE
+    WHEN outcome <> '' OR {DENIED} THEN outcome
+    WHEN protocolIdentifier <> {o.TCP} THEN
+        if(reversePacketTotalCount > 0 AND protocolIdentifier IN {o.DATAGRAM_PROTOCOLS}, '{o.ANSWERED}', '')
+    WHEN tcpState IN {o.OPEN_STATES} THEN '{o.ANSWERED}'
+    WHEN reversePacketTotalCount = 0 THEN CASE
+        WHEN tcpState <> 'SYN_SENT' THEN ''
+        WHEN flowEndSeconds::DOUBLE - flowStartSeconds <= {o.HANDSHAKE_TIMEOUT}
+            AND flowEndReason = {EndReason.ACTIVE_TIMEOUT:d} THEN '{o.CONNECTING}'
+        ELSE '{o.UNANSWERED}' END
+    WHEN NOT {_ONLY_RESETS} THEN '{o.ANSWERED}'
+    WHEN tcpState = 'CLOSE' AND reversePacketTotalCount = 1 THEN '{o.REFUSED}'
+    WHEN tcpState = 'TIME_WAIT' AND {_ONLY_SYNS} THEN '{o.REFUSED}'
+    ELSE '' END"""
 
 Bind = Callable[[object], str]
 """Adds a parameter to the statement and returns its placeholder."""
@@ -40,6 +69,13 @@ def port(text: str) -> str:
     between = f"BETWEEN {int(match[1])} AND {int(match[2] or match[1])}"
     protocols = protocol(match[3]) if match[3] else f"protocolIdentifier IN {WITH_PORTS}"
     return f"{protocols} AND (destinationTransportPort {between} OR destinationServicePort {between})"
+
+
+def outcome(text: str) -> str:
+    name = text.lower()
+    if name not in o.OUTCOMES:
+        raise ValueError(f"{text!r} is not an outcome: use one of {', '.join(o.OUTCOMES)}")
+    return f"{OUTCOME} = '{'' if name == o.UNKNOWN else name}'"
 
 
 def selector(text: str, bind: Bind) -> str:

@@ -11,6 +11,7 @@ from aggregator.redaction import OWNED_FIELDS
 from aggregator.sinks.columnar import COLUMNS
 from aggregator.store import filters
 from apis.flow.domains import domain_pattern
+from apis.flow.outcome import ANSWERED
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
 from apis.flow.record import Flow, FlowType, PolicyType, RuleAction, column_name
 from apis.flow.workloads import POD_SUFFIX
@@ -20,13 +21,12 @@ LONGEST_SINCE = 10 * 366 * 86400
 # Counting distinct connections takes memory. From this many records on, count first records instead.
 EXACT = 1_000_000
 
-_FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__]
+_FIELDS = [name if name in COLUMNS else "0" for name in Flow.__struct_encode_fields__ if name != "outcome"]
 _SIDES = {"ingress": "destination", "egress": "source"}
 _ADDRESSES = {
     "source": ("sourceIP", "egressIP"),
     "destination": ("destinationIP", "destinationClusterIP", "destinationServiceIP"),
 }
-_DENIED = f"greatest(ingressNetworkPolicyRuleAction, egressNetworkPolicyRuleAction) >= {RuleAction.DROP:d}"
 _COUNTS = ("packet", "octet", "reversePacket", "reverseOctet")
 _ORDER = {"bytes": "octet + reverseOctet", "packets": "packet + reversePacket", "connections": "connections"}
 # Records that agree in these are summed up. Grouping by their hash takes a tenth of the memory.
@@ -34,6 +34,7 @@ _TRAFFIC = ", ".join(
     [f"{side}NetworkPolicy{what}" for side in _SIDES for what in ("Name", "RuleName", "RuleAction")]
     + ["destinationTransportPort", "protocolIdentifier", "destinationServicePortName"]
     + ["egressName", "egressIP", "proxySnatIP", "destinationServicePort", "destinationDomainName"]
+    + [f"nullif(nullif({filters.OUTCOME}, ''), '{ANSWERED}')"]  # UDP is one sum, with or without replies
 )
 _WORKLOAD = {end: f"regexp_replace({end}PodName, '{POD_SUFFIX}', '')" for end in _SIDES.values()}
 _PODS = ", ".join(f"{end}PodNamespace, {end}PodName, {end}IP" for end in _SIDES.values())
@@ -84,7 +85,8 @@ class SQLQuery:
         order = "ORDER BY sequence" + (" DESC" if self._after is None else "")
         # In two steps, so that only the rows of the answer are read whole.
         chosen = f"SELECT sequence {self._matching} {order} LIMIT {self.limit + 1}"
-        return f"SELECT sequence, {', '.join(_FIELDS)} FROM flows WHERE sequence IN ({chosen}) {order}"
+        fields = ", ".join([*_FIELDS, filters.OUTCOME])
+        return f"SELECT sequence, {fields} FROM flows WHERE sequence IN ({chosen}) {order}"
 
     def _sums(self, exact: bool) -> str:
         summed = {f"{count}{kind}Count": count for count in _COUNTS for kind in ("Total", "Delta")}
@@ -98,9 +100,10 @@ class SQLQuery:
             connections = "greatest(1, count_if(packetDeltaCount = packetTotalCount))"
         order = f"ORDER BY {_ORDER[self._query.top]} DESC, newest DESC"
         return f"""
-            SELECT sequence, {", ".join(summed.get(name, name) for name in _FIELDS)}, connections
+            SELECT sequence, {", ".join(summed.get(name, name) for name in _FIELDS)}, connections, reached
             FROM flows JOIN (
                 SELECT max(sequence) AS newest, min(flowStartSeconds) AS began, {connections} AS connections,
+                    max({filters.OUTCOME}) AS reached,
                     {", ".join(f"sum({count}DeltaCount) AS {count}" for count in _COUNTS)}
                 {self._matching} GROUP BY hash({pair}, {_TRAFFIC}) {order} LIMIT {self.limit + 1}
             ) ON sequence = newest {order}"""
@@ -119,9 +122,9 @@ class SQLQuery:
         if query.destination:
             found.append(self._end("destination", query.destination))
         if query.denied:
-            found.append(_DENIED)
+            found.append(filters.DENIED)
         if query.allowed:
-            found.append(f"NOT {_DENIED}")
+            found.append(f"NOT {filters.DENIED}")
         if query.policy:
             found.append(" OR ".join(f"({self._policy(side)})" for side in _SIDES))
         if query.egress:
@@ -132,6 +135,8 @@ class SQLQuery:
             found.append(filters.any_of(query.port, filters.port))
         if query.protocol:
             found.append(filters.any_of(query.protocol, filters.protocol))
+        if query.outcome:
+            found.append(filters.any_of(query.outcome, filters.outcome))
         if query.labels:
             found.append(filters.selector(query.labels, self._value))
         if query.exclude:

@@ -121,6 +121,12 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             ["--allowed"], is_flag=True, help="only flows that were not denied, including unconfirmed ones"
         ),
         click.Option(
+            ["--outcome"],
+            multiple=True,
+            metavar="NAME",
+            help="only these outcomes: answered, refused, unanswered, connecting or unknown",
+        ),
+        click.Option(
             ["--policy"],
             metavar="[KIND:][NS/]NAME",
             help="only flows that this policy allowed or denied; write KIND as the output does",
@@ -175,7 +181,7 @@ def _query(session: Session, words: tuple[str, ...], since: str, summed: bool, *
         values["since"] = math.ceil(duration(since, "--since"))
     except CommandError as error:
         raise CommandError(f"{error}: write it as 90s, 10m, 2h or 1d") from None
-    for key in ("port", "protocol", "labels", "exclude"):
+    for key in ("port", "protocol", "labels", "exclude", "outcome"):
         values[key] = ",".join(values[key])
     if summed:
         values["top"] = values["top"] or "connections"

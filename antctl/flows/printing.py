@@ -18,7 +18,8 @@ from apis.flow.record import Flow
 from apis.flow.words import printable, verdict
 
 REMEMBERED = 100_000  # lines
-_LAST_COLUMNS = ("stagedVerdict", "stagedPolicy", "destinationDomainName")
+_LAST_COLUMNS = ("stagedVerdict", "stagedPolicy", "destinationDomainName", "outcome")
+[_CONNECTIONS] = (field for field in msgspec.structs.fields(FlowSum) if field.name == "connections")
 _connection = attrgetter(
     "source_ip", "source_transport_port", "destination_ip", "destination_transport_port",
     "protocol_identifier", "flow_start_seconds",
@@ -33,9 +34,9 @@ class Printer:
     def __init__(self, form: str, sums: bool) -> None:
         self._form, self._sums = form, sums
         self._said: set[int] = set()
-        fields = (*KEPT, msgspec.structs.fields(FlowSum)[-1]) if sums else KEPT
-        # Scripts may read CSV by position, so the domain name follows all other columns.
-        fields = tuple(field for field in fields if field.name != "destination_domain_name")
+        fields = (*KEPT, _CONNECTIONS) if sums else KEPT
+        # Scripts may read CSV by position, so the newer fields follow all other columns.
+        fields = tuple(field for field in fields if field.encode_name not in _LAST_COLUMNS)
         self._values = attrgetter(*(field.name for field in fields))
         if form == "csv":
             click.echo(",".join([*(field.encode_name for field in fields), *_LAST_COLUMNS]))
@@ -64,7 +65,7 @@ class Printer:
 
 def _last_values(flow: Flow) -> tuple[str, ...]:
     mark = (flow.staged_verdict, flow.staged_policy) if isinstance(flow, MarkedFlow) else ("", "")
-    return *mark, flow.destination_domain_name
+    return *mark, flow.destination_domain_name, flow.outcome
 
 
 def _latest(flows: Sequence[Flow]) -> Iterable[Flow]:

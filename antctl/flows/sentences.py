@@ -59,7 +59,12 @@ def _phrases(flow: Flow) -> list[str]:
     if flow.egress_name:
         said.append(f"via Egress {flow.egress_name}" + (f" as {flow.egress_ip}" if flow.egress_ip else ""))
     said[-1] += ":"
-    *details, last = filter(None, [words.verdict(flow), warning(flow), *amounts(flow), *requests(flow)])
+    outcome = words.outcome(flow)
+    if outcome and not words.unconfirmed(flow):
+        outcome = f"but {outcome}"
+    *details, last = filter(
+        None, [words.verdict(flow), outcome, warning(flow), *amounts(flow), *requests(flow)]
+    )
     said += [*(f"{detail}," for detail in details), last]
     return [part for each in said for part in re.split(" (?=and )", words.printable(each))]
 

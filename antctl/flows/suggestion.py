@@ -30,6 +30,7 @@ from antctl.flows.staged import StagedMarker
 from antctl.flows.workloads import Workload, Workloads
 from apis.flow import words
 from apis.flow.domains import is_domain_name
+from apis.flow.outcome import NOT_ESTABLISHED
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowQuery
 from apis.flow.record import Flow, FlowType
 from computation.reachability.sets import TooComplex
@@ -53,9 +54,12 @@ def suggest(
         )
     cluster = Cluster(session)
     suggestion = Suggestion(cluster, query.namespace, found.items, fqdn)
+    used = [each for each in found.items if each.outcome not in NOT_ESTABLISHED]
+    for text in _unused_notes(found.items, used):
+        note(text)
     try:
-        if found.items:
-            notes = _build(session, cluster, suggestion, found.items, include_would_drop)
+        if used:
+            notes = _build(session, cluster, suggestion, used, include_would_drop)
             for text in dict.fromkeys(notes):
                 note(text)
     except TooComplex as error:
@@ -71,6 +75,17 @@ def suggest(
     for text in replacement_notes(Cluster(session), query.namespace, policies):
         note(text)
     return dump(*policies)
+
+
+def _unused_notes(flows: Sequence[Flow], used: Sequence[Flow]) -> list[str]:
+    """Return a note for each pair of ends and port that has no established connection."""
+    outcomes = defaultdict(set)
+    for flow in flows:
+        outcomes[_title(flow)].add(words.outcome(flow))
+    return [
+        f"{title} is left out: it was {' or '.join(sorted(outcomes[title]))}"
+        for title in sorted(outcomes.keys() - set(map(_title, used)))
+    ]
 
 
 def _build(

@@ -22,6 +22,7 @@ from antctl.repository.kinds import PODS, WORDS
 from antctl.repository.state import State
 from apis.addresses import to_bytes
 from apis.flow import words
+from apis.flow.outcome import ANSWERED, UNKNOWN
 from apis.flow.query import HIDDEN, MAX_LIMIT, FlowList, FlowQuery, FlowSum, unserved
 from apis.flow.workloads import workload_name
 from apis.wildcards import Wildcard
@@ -72,7 +73,10 @@ def _common_namespace(changes: Sequence[Change], state: State) -> str:
 
 
 def _query(session: Session, namespace: str) -> FlowList:
-    query = FlowQuery(namespace=namespace, allowed=True, top="connections", limit=MAX_LIMIT)
+    """Return the sums of the allowed flows, without those that are known not to have been established."""
+    query = FlowQuery(
+        namespace=namespace, allowed=True, outcome=f"{ANSWERED},{UNKNOWN}", top="connections", limit=MAX_LIMIT
+    )
     answer = session.request(query.path(), query.parameters(), silence=TIMEOUT)
     if answer.status >= 400:
         raise CommandError(_REFUSALS.get(answer.status) or unserved(answer.status, status_message(answer)))
@@ -83,11 +87,13 @@ def _notes(found: FlowList, matcher: _Matcher) -> Iterator[str]:
     if found.problem:
         yield f"recent flows are missing: {found.problem}"
     if not found.items:
-        yield "connections in use are not marked: the flow store has no allowed flows of these Pods"
+        yield "connections in use are not marked: the flow store has no allowed flows that connected"
         return
     first = _timestamp(min(each.flow_start_seconds for each in found.items))
     last = _timestamp(max(each.flow_end_seconds for each in found.items))
     yield f"connections in use are marked from the flows that the store retains, which span {first} to {last}"
+    if not found.has_outcomes:
+        yield "refused and unanswered connections are marked too: upgrade the flow aggregator"
     if found.more:
         yield f"only the {len(found.items):,} most frequent flows were checked: others may be in use"
     if gone := sorted(matcher.unknown):

@@ -36,7 +36,12 @@ class Batch(msgspec.Struct, array_like=True, gc=False):
         return repeat(values, self.count) if isinstance(values, int | str) else values
 
     def flows(self) -> list[Flow]:
-        return list(map(Flow, *[_shared(values, self.count) for values in self.columns]))
+        *positional, outcomes = self.columns
+        flows = list(map(Flow, *[_shared(values, self.count) for values in positional]))
+        if outcomes:
+            for flow, outcome in zip(flows, _shared(outcomes, self.count), strict=True):
+                flow.outcome = outcome
+        return flows
 
 
 def _uniform(column: Sequence[Any]) -> bool:

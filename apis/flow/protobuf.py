@@ -270,7 +270,7 @@ def _batch(table: Sequence[Sequence[Any]], exporter: str) -> Batch:
         _times(start), _times(end), reason, kind,
         *addresses, source, port, protocol, list(map(_STATES.__getitem__, state)), *counts,
         *described[: len(_NAMES)], *masked, *layer7, *_ADDED_LATER, *described[len(_NAMES) :],
-        domain, (exporter,), (Flow().flow_direction,), resolved,
+        domain, (exporter,), (Flow().flow_direction,), resolved, _NO_TEXT,
     )  # fmt: skip
     return Batch.of_columns(len(start), values)
 

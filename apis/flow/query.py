@@ -15,8 +15,8 @@ VERSION = "v1alpha1"
 INFOS, INFO_NAME = "flowaggregatorinfos", "flow-aggregator"  # the resource with the health findings
 MAX_LIMIT = 10_000
 HIDDEN = "(hidden)"  # replaces the name of a Pod or policy that the reader may not see
-QUERY_VERSION = 2
-_SINCE_VERSION_2 = ("port", "protocol", "labels", "exclude")
+QUERY_VERSION = 3
+_FIRST_VERSION = {"port": 2, "protocol": 2, "labels": 2, "exclude": 2, "outcome": 3}  # that has each filter
 TOP = ("bytes", "packets", "connections")
 # The fields that are stored: what each of the two nodes has counted is for collectors alone.
 KEPT = tuple(field for field in msgspec.structs.fields(Flow) if "_count_from_" not in field.name)
@@ -41,6 +41,7 @@ class FlowQuery(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     labels: str = ""  # a label selector that either Pod matches
     exclude: str = ""  # comma-separated: dns, ports, protocols, or values as for ``destination``
     workloads: bool = False  # with ``top``: sum up replicas that have equal labels
+    outcome: str = ""  # comma-separated, from apis.flow.outcome.OUTCOMES
 
     def named_policy(self) -> tuple[str, str]:
         """The Namespace and name in the policy filter."""
@@ -74,7 +75,7 @@ class FlowSum(Flow):
     """The summed traffic between two endpoints for one port, one domain name and the same policies.
 
     It is their last record, without a source port and with summed counters. ``connections`` is 0 in a plain
-    record.
+    record. Connections that were not established have a sum for each outcome.
     """
 
     connections: int = 0
@@ -95,10 +96,14 @@ class FlowList(msgspec.Struct):
 
     def unsupported(self, query: FlowQuery) -> str:
         """Return an error message if an older aggregator has ignored one of the query's filters."""
-        used = [name for name in _SINCE_VERSION_2 if getattr(query, name)]
-        if used and self.query_version < 2:
-            return f"the flow aggregator is too old for the filter {used[0]!r}: upgrade it"
+        for name, version in _FIRST_VERSION.items():
+            if getattr(query, name) and self.query_version < version:
+                return f"the flow aggregator is too old for the filter {name!r}: upgrade it"
         return ""
+
+    @property
+    def has_outcomes(self) -> bool:
+        return self.query_version >= _FIRST_VERSION["outcome"]
 
 
 def unserved(status: int, message: str) -> str:

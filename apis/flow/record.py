@@ -41,8 +41,14 @@ def column_name(field: str) -> str:
     return first + "".join(word.upper() if word in ("ip", "uid", "uuid") else word.title() for word in others)
 
 
+class _KeywordFields(msgspec.Struct, kw_only=True, gc=False):
+    """The last fields of a Flow. They follow those of its subclasses too, which keep their positions."""
+
+    outcome: str = ""  # whether the destination answered (see apis.flow.outcome); the aggregator adds it
+
+
 @plain_stores
-class Flow(msgspec.Struct, rename=column_name, omit_defaults=True, gc=False):
+class Flow(_KeywordFields, rename=column_name, omit_defaults=True, gc=False):
     """A flow record. Times are Unix seconds, addresses are text, and unknown values are 0 or empty.
 
     A long connection has several records: their deltas add up, and the last one has the totals.

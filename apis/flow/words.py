@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from apis.flow.outcome import CONNECTING, REFUSED, UNANSWERED, is_denied
 from apis.flow.record import Flow, FlowType, RuleAction
 
 PROTOCOLS = {1: "ICMP", 2: "IGMP", 6: "TCP", 17: "UDP", 58: "IPv6-ICMP", 132: "SCTP"}
@@ -14,6 +15,7 @@ POLICY_TYPES = {
     3: "AntreaClusterNetworkPolicy",
     4: "K8sClusterNetworkPolicy",
 }
+_OUTCOMES = {REFUSED: "refused", UNANSWERED: "never answered", CONNECTING: "still connecting"}
 
 
 class Decision(NamedTuple):
@@ -47,7 +49,7 @@ def decisions(flow: Flow) -> list[Decision]:
 
 
 def denied(flow: Flow) -> bool:
-    return any(each.stops for each in decisions(flow))
+    return is_denied(flow)
 
 
 def unconfirmed(flow: Flow) -> bool:
@@ -68,6 +70,11 @@ def verdict(flow: Flow) -> str:
         return "unconfirmed (the destination's node has not reported it)"
     named = " and ".join(dict.fromkeys(str(each) for each in both if each.name))
     return f"allowed by {named}" if named else "allowed"
+
+
+def outcome(flow: Flow) -> str:
+    """Return why the connection was not established, or "" if it was, or if that is unknown."""
+    return _OUTCOMES.get(flow.outcome, "")
 
 
 def source(flow: Flow) -> str:

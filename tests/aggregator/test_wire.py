@@ -90,7 +90,7 @@ def test_what_is_written_is_read() -> None:
 
 def test_each_field_of_an_agents_record_comes_back_in_its_place() -> None:
     fields = msgspec.structs.fields(Flow)
-    ours = ("labels", "cluster_uuid", "throughput", "_from_", "flow_direction")
+    ours = ("labels", "cluster_uuid", "throughput", "_from_", "flow_direction", "outcome")
     values = {
         field.name: number if field.type is int else f"10.0.0.{number}"
         for number, field in enumerate(fields, 1)
@@ -224,7 +224,9 @@ def test_the_record_of_upstreams_agent_is_joined_as_upstream_joins_it() -> None:
     [theirs], bench = decoded(recorded("Aggregate")[:3]), Bench()
     bench.metadata.cluster = theirs.cluster_uuid
     theirs.original_observation_domain_id = 7  # the agent's
-    assert bench.at(0, *decoded(recorded("Agent")), from_destination()) == [theirs]
+    assert bench.at(0, *decoded(recorded("Agent")), from_destination()) == [
+        msgspec.structs.replace(theirs, outcome="answered")
+    ]
 
 
 def read(*requests: bytes) -> tuple[list[Flow], int]:

@@ -25,7 +25,7 @@ async def test_every_format_has_the_name(antctl: Antctl) -> None:
     assert "shop/web → 192.0.2.1 (api.example.com) TCP/1: allowed" in await antctl("flows")
     assert json.loads(await antctl("flows -o json"))["destinationDomainName"] == "api.example.com"
     header, row = csv.reader((await antctl("flows --sum -o csv")).splitlines())
-    assert (header[-1], row[-1], len(row)) == ("destinationDomainName", "api.example.com", len(header))
+    assert (header[-2], row[-2], len(row)) == ("destinationDomainName", "api.example.com", len(header))
 
 
 async def test_filters(antctl: Antctl) -> None:

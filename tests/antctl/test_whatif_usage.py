@@ -129,6 +129,7 @@ def test_flows_add_up_across_a_rollout(marked: Preview) -> None:
         (answer(flow(WEB, "db", flow_end_seconds=60)), "1970-01-01T00:00:00Z to 1970-01-01T00:01:00Z"),
         (answer(flow(WEB, "db"), more=True), "others may be in use"),
         (answer(flow("backup-29000000-x7k2p", "db")), "the flows of shop/backup were not checked"),
+        (answer(flow(WEB, "db"), queryVersion=2), "unanswered connections are marked too: upgrade"),
         (answer(to_domain("")), "turn on flowExporter.domainNames"),
     ],
 )

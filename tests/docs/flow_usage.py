@@ -49,13 +49,15 @@ def check_usage_and_expectations(lab: Lab, reader: LabReader) -> None:
 
 
 def _check_usage(reader: LabReader) -> None:
-    """Flows mark their entries, also after a rollout, and a team sees no Pod of another Namespace."""
+    """Flows mark their entries unless refused, also after a rollout. A team sees no other Namespace's Pod."""
 
     def marks(options: str = "") -> dict[str, bool]:
         changes = json.loads(reader.run(f"antctl what-if -f isolate.yaml -o json {options}  # exits with 2"))
         used = (each["inUse"] for each in changes["changes"] if "inUse" in each)
         return {each["example"]: each["certain"] for each in used}
 
+    reader.run(f"antrea-lab probe office/client store/{OLD}:81  # exits with 1 and prints: refused")
+    reader.run("antctl flows -n store --outcome refused  # prints: TCP/81: allowed, but refused")
     for ends in (
         f"store/{OLD} service/store/db:5432",
         f"store/{OLD} outside:80",

@@ -13,6 +13,7 @@ from antctl.ui.cluster.catalog import NAMES
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import address, empty, link, notice
+from apis.flow import outcome
 from apis.flow.query import FlowQuery, unserved
 from apis.flow.record import Flow
 from client.errors import ApiError, ConnectionFailed
@@ -32,6 +33,9 @@ FIELDS = {
 }
 SINCE = {"": "All that is kept", "300": "5 minutes", "3600": "1 hour", "86400": "1 day"}
 VERDICTS = {"": "All", "allowed": "Allowed", "denied": "Denied", "staged": "Would drop"}
+OUTCOMES = {"": "All", f"{outcome.REFUSED},{outcome.UNANSWERED}": "Refused or unanswered"} | {
+    each: each.title() for each in outcome.OUTCOMES
+}
 
 
 class FilteredPage(Page):
@@ -46,6 +50,7 @@ class FilteredPage(Page):
     def add_filters(self, *keys: str) -> None:
         for key in keys:
             self.field(key, *FIELDS[key], debounce=300)
+        self.choice("outcome", "Outcome", OUTCOMES)
         self.choice("since", "Past", SINCE)
 
     async def load(self, query: FlowQuery) -> None:
@@ -71,7 +76,7 @@ class FilteredPage(Page):
 
     @property
     def _filters(self) -> dict[str, str]:
-        return {key: self[key] for key in (*FIELDS, "verdict", "since") if self[key]}
+        return {key: self[key] for key in (*FIELDS, "verdict", "outcome", "since") if self[key]}
 
     def _query(self) -> FlowQuery:
         query = FlowQuery(
@@ -86,6 +91,7 @@ class FilteredPage(Page):
             exclude=self["exclude"],
             denied=self["verdict"] == "denied",
             allowed=self["verdict"] in ("allowed", "staged"),
+            outcome=self["outcome"],
             since=int(self["since"] or 0),
         )
         return with_port(query)

@@ -16,11 +16,18 @@ from antctl.ui.flows.source import flows
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.parts import address, badge, card, link, loading, table
 from apis.flow import words
+from apis.flow.outcome import CONNECTING, REFUSED, UNANSWERED
 from apis.flow.query import MAX_LIMIT, TOP, FlowQuery
 from apis.flow.record import Flow
 from computation.reachability.ends import Traffic
 
 KEPT = 500
+_OUTCOMES = {REFUSED: "failed", UNANSWERED: "failed", CONNECTING: "off"}  # the tones of those that are shown
+
+
+def _outcome(flow: Flow, conjunction: str) -> Content:
+    tone = _OUTCOMES.get(flow.outcome)
+    return tone and (tag("span.muted", f" {conjunction} "), badge(tone, flow.outcome.title()))
 
 
 class FlowsPage(FilteredPage):
@@ -106,9 +113,11 @@ class FlowsPage(FilteredPage):
     def _verdict(self, flow: Flow) -> Iterator[Content]:
         denied = words.denied(flow)
         if not denied and words.unconfirmed(flow):
-            yield badge("warn", "Unconfirmed"), tag("small", "The destination's Node has not reported it.")
+            yield badge("warn", "Unconfirmed"), _outcome(flow, "and")
+            yield tag("small", "The destination's Node has not reported it.")
             return
-        yield badge("bad" if denied else "good", words.verdict(flow).split()[0].title())
+        tone = "bad" if denied else "off" if flow.outcome in _OUTCOMES else "good"
+        yield badge(tone, words.verdict(flow).split()[0].title())
         for each in words.decisions(flow):
             if each.name and each.stops == denied:
                 yield (
@@ -118,3 +127,4 @@ class FlowsPage(FilteredPage):
                 yield each.rule_name and tag("span.muted", f" rule {each.rule_name}")
             elif each.stops:
                 yield tag("span.muted", f" {each.direction}: no NetworkPolicy allows it")
+        yield _outcome(flow, "but")

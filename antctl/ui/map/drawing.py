@@ -49,7 +49,8 @@ def legend() -> Node:
         "good": "Allowed",
         "bad": "Some denied",
         "warn": "A staged policy would drop some",
-        "off": "Unconfirmed",
+        "failed": "Some refused or unanswered",
+        "off": "Unconfirmed or connecting",
     }
     return tag(
         "div.some.legend",

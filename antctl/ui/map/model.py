@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from antctl.flows.staged import MAY_DROP, WOULD_DROP, MarkedFlow, warning
 from apis.flow import words
 from apis.flow.domains import is_domain_name
+from apis.flow.outcome import NOT_ESTABLISHED
 from apis.flow.query import HIDDEN, FlowSum
 from apis.flow.record import Flow, FlowType
 from apis.flow.workloads import workload_name
@@ -17,13 +18,16 @@ from apis.flow.workloads import workload_name
 MAX_BOXES: Final = 24  # in one drawing
 MAX_EDGES: Final = 48
 OUTSIDE, NODES = "Outside", "Nodes"  # groups of addresses; Namespace names are lowercase
-# The tone of each verdict, the most important first.
+# The tone of each verdict or outcome, the most important first.
 VERDICTS: Final = {
     "Denied": "bad",
     "Would drop": "warn",
     "May drop": "warn",
+    "Refused": "failed",
+    "Unanswered": "failed",
     "Unconfirmed": "off",
     "Allowed": "good",
+    "Connecting": "off",
 }
 
 
@@ -125,12 +129,14 @@ def _verdict(flow: Flow) -> str:
     if words.denied(flow):
         return "Denied"
     staged = flow.staged_verdict if isinstance(flow, MarkedFlow) else ""
+    if flow.outcome in NOT_ESTABLISHED:  # a staged policy would take nothing from it
+        return flow.outcome.title()
     actual = "Unconfirmed" if words.unconfirmed(flow) else "Allowed"
     return {WOULD_DROP: "Would drop", MAY_DROP: "May drop"}.get(staged, actual)
 
 
 def _ordered(edges: Iterable[Edge]) -> list[Edge]:
-    """Put drops first, and keep call chains together. Volumes are ignored, so that a live map stays still."""
+    """Put failures first, and keep call chains together. Volumes are ignored, so a live map stays still."""
     outgoing: dict[Box, list[Edge]] = defaultdict(list)
     for edge in sorted(edges, key=lambda each: (each.source, each.destination)):
         outgoing[edge.source].append(edge)
@@ -143,7 +149,7 @@ def _ordered(edges: Iterable[Edge]) -> list[Edge]:
         some = outgoing.pop(stack.pop(), [])
         ordered += some
         stack += [edge.destination for edge in reversed(some)]
-    return sorted(ordered, key=lambda edge: not edge.reasons)
+    return sorted(ordered, key=lambda edge: (not edge.reasons, VERDICTS[edge.verdict] != "failed"))
 
 
 def _split(edges: Iterable[Edge]) -> list[list[Edge]]:

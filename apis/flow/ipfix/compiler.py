@@ -136,7 +136,8 @@ def _fixed(element: Element | None, length: int, name: str) -> tuple[str, str]:
 
 @functools.cache
 def _defaults() -> list[tuple[str, str]]:
-    return [(field.name, repr(field.default)) for field in msgspec.structs.fields(Flow)]
+    positional = msgspec.structs.fields(Flow)[: len(Flow.__match_args__)]
+    return [(field.name, repr(field.default)) for field in positional]
 
 
 def _define(source: str, scope: dict[str, Any]) -> object:

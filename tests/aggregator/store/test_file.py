@@ -152,13 +152,17 @@ async def test_a_file_that_another_process_has_open_is_waited_for(tmp_path: Path
     assert await ports(store) == [1]
 
 
-@pytest.mark.parametrize("state", ["state-0.1.0", "state-after-0.2.0"])
-async def test_released_store_opens_whole(tmp_path: Path, state: str) -> None:
+@pytest.mark.parametrize(("state", "answered"), [("state-0.1.0", 9), ("state-after-0.2.0", 26)])
+async def test_released_store_opens_whole(tmp_path: Path, state: str, answered: int) -> None:
     store = store_in(tmp_path, clock=lambda: 0)
     store.path.write_bytes(gzip.decompress((DATA / state / "flows.duckdb.gz").read_bytes()))
     rows = (await store.ask(FlowQuery())).rows
     expected = msgspec.json.decode((DATA / state / "flows.json").read_bytes())
-    assert [msgspec.to_builtins(each) for _, each in rows] == expected != []
+    found = [msgspec.to_builtins(each) for _, each in rows]
+    outcomes = [each.pop("outcome", "") for each in found]
+    assert found == expected != []
+    assert outcomes == ["answered" if "reversePacketTotalCount" in each else "" for each in expected]
+    assert len(await ports(store, outcome="answered")) == answered
 
 
 async def test_an_older_format_is_migrated_completely_or_not_at_all(tmp_path: Path, monkeypatch: Any) -> None:

@@ -377,6 +377,27 @@ def test_the_map_stays_readable_at_200_workloads(page: Page, tmp_path: Path) -> 
             page.goto("/")
 
 
+def test_refused_and_unanswered_connections_are_not_green(page: Page, tmp_path: Path) -> None:
+    servers = {"cart": "answered", "db": "refused", "cache": "unanswered"}
+    flows = [flow("shop/web", f"shop/{name}", outcome=outcome) for name, outcome in servers.items()]
+    with ui_with(tmp_path, *flows) as small:
+        try:
+            page.goto(small.address)
+            page.goto(f"{small.origin}/map")
+            for name, tone in {"cart": "good", "db": "failed", "cache": "failed"}.items():
+                expect(edge(page, f"shop/web shop/{name}")).to_have_class(f"edge {tone}")
+            expect(row(page, "shop/db")).to_contain_text("1 refused")
+            page.goto(f"{small.origin}/flows")
+            expect(page.locator("td .badge.good")).to_have_count(1)
+            page.get_by_label("Outcome").first.click()
+            page.get_by_role("option", name="Refused or unanswered").click()
+            expect(page.locator("td .badge.good")).to_have_count(0)
+            expect(row(page, "shop/db")).to_contain_text("Allowed but Refused")
+            expect(row(page, "shop/cache").locator(".badge.failed")).to_have_text("Unanswered")
+        finally:
+            page.goto("/")
+
+
 def test_text_from_the_cluster_stays_text(page: Page, scene: Scene) -> None:
     text = "</script><i id=markup>{{ 6*7 }}${6*7}`&amp;\\"
     with scene.having(policy("odd", name=text)):
