@@ -29,6 +29,7 @@ from agent.features.multicluster.feature import Multicluster
 from agent.features.networkpolicy.feature import NetworkPolicies
 from agent.features.nodelatency.feature import NodeLatencyMonitor
 from agent.features.nodeportlocal.feature import NodePortLocal
+from agent.features.nodeprobes.feature import NodeProbes
 from agent.features.ovshealth.feature import OVSHealth
 from agent.features.packetcapture.feature import PacketCapture
 from agent.features.pathmtu.feature import PathMTU
@@ -72,6 +73,7 @@ FEATURES: tuple[type[Feature], ...] = (
     SecondaryNetwork,
     NodeLatencyMonitor,
     PathMTU,
+    NodeProbes,
     OVSHealth,
     PolicyStatistics,
     FlowExporter,

@@ -18,7 +18,7 @@ from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.requests import Request
 from agent.core.conntrack.entries import Entry
 from agent.net.model import IPAddress, PolicyRule, ServiceName
-from apis.antrea import pathmtu
+from apis.antrea import connectivity, pathmtu
 from apiserver.diagnostics.bundles import SupportBundles
 
 
@@ -123,6 +123,12 @@ class PathMTUProvider(ABC):
     @abstractmethod
     def mtu_report(self) -> pathmtu.Report:
         """Return the latest measurements of the paths to other Nodes."""
+
+
+class ConnectivityProvider(ABC):
+    @abstractmethod
+    def connectivity_report(self) -> connectivity.Report:
+        """Return the latest results of the probes of other Nodes."""
 
 
 class RuleCounters(ABC):

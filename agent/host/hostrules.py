@@ -11,6 +11,7 @@ The table (inet antrea) is replaced in one transaction whenever its text changes
   the host stack handles them (see also veth.py). Its tunnel packets are forwarded without connection tracking
   (agent.datapath.underlay).
 - Tunnel packets that Pods send are dropped, and those of Nodes are not tracked (tunnelrules.py).
+- Probes between Nodes are forwarded like Pod traffic (proberules.py).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from agent.host.deprecated_conntrack import flush_unmasqueraded
 from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
+from agent.host.proberules import probe_chains
 from agent.host.tunnelrules import guard_chains, notrack_chains
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
@@ -165,7 +167,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: b
             "  }",
             *_label_masqueraded(config),
         ]
-    lines += guard_chains(config) + _skip_conntrack(config)
+    lines += guard_chains(config) + _skip_conntrack(config) + probe_chains(config, everything)
     if not track_tunnels:
         lines += notrack_chains(config)
     if not config.no_snat:

@@ -19,6 +19,7 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.host.dump import MAIN, read_neighbors, read_table
 from agent.host.gateway import FAMILY, LinkNotFound, link_index
+from agent.host.proberules import probe_routes
 from agent.host.route_batch import ONLINK, SCOPE_LINK, Route, change_routes
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
@@ -80,8 +81,11 @@ def reconcile_routes(
     still applied.
     """
     gateway = link_index(ipr, node.gateway_name)
+    peers = list(peers)
     wanted = desired_routes(node, peers, gateway, transport_devices(ipr, node.transport_ips, gateway))
     wanted |= {Route(ipaddress.ip_network(ip), None, gateway) for ip in pods}
+    if any(not peer.unmoved for peer in peers):
+        wanted.update(probe_routes(node, gateway))
     ours = _present(PROTOCOL)
     surplus = [(route, _BOOT) for route in _inherited_routes(gateway) if route not in wanted]
     surplus += [(route, PROTOCOL) for route in ours - wanted]

@@ -84,6 +84,11 @@ class TrafficMode(enum.Enum):
         """Whether traffic between Pods can use a tunnel. ``tunnel_use`` says if there is a tunnel port."""
         return self in (TrafficMode.ENCAP, TrafficMode.HYBRID)
 
+    @property
+    def routes(self) -> bool:
+        """Whether traffic to the Pod CIDRs of other Nodes can leave through the host, without a tunnel."""
+        return self in (TrafficMode.NO_ENCAP, TrafficMode.HYBRID)
+
     def supports_egress(self, *, bridging: bool) -> bool:
         return not (self.chained or bridging)
 

@@ -14,6 +14,11 @@ GOSSIP_PORT = 10351  # the default of clusterPort
 VIRTUAL_IP = {4: ipaddress.ip_address("169.254.0.253"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eeff")}
 VIRTUAL_NODE_IP = {4: ipaddress.ip_address("169.254.0.252"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eefe")}
 
+# Probes between Nodes: their UDP ports, and the address that stands in for the gateway's inside the host.
+PROBE_PORT, PROBE_REPLY_PORT = 10352, 10353
+PROBE_IP = {4: ipaddress.ip_address("169.254.0.250"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eefc")}
+PROBE_NEXT_HOP = {4: PROBE_IP[4], 6: ipaddress.ip_address("fc01::aabb:ccdd:eefb")}
+
 EGRESS_MARKS = range(1, 256)  # each identifies one local Egress IP between Open vSwitch and the host
 
 EGRESS_REPLY_MAC = "aa:bb:cc:dd:ee:f1"  # hybrid mode: OVS tunnels the packets that the host sends to it

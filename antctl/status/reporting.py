@@ -12,7 +12,7 @@ from functools import partial
 from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden
-from antctl.health import components, pathmtu
+from antctl.health import components, connectivity, pathmtu
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
     AGENT,
@@ -69,6 +69,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         "APIServices": components.api_services,
     }
     if policies:  # and the other checks that must not fail an installation
+        checks["Connectivity"] = partial(connectivity.check, unmoved=unmoved)
         checks["Path MTU"] = pathmtu.between_nodes
         checks["Policies"] = partial(components.policies, unmoved=unmoved)
         checks["New Pods"] = components.held_pods

@@ -24,6 +24,8 @@ rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [antrea-ca, antrea-policy-subjects], verbs: [get]}
   # Report the agent's status. antrea-controller creates the object.
   - {apiGroups: [crd.antrea.io], resources: [antreaagentinfos], verbs: [patch]}
+  # Read whether another Node answers probes.
+  - {apiGroups: [crd.antrea.io], resources: [antreaagentinfos], verbs: [get]}
   # Watch Egress IPs and their eligible nodes, and report Egress status.
   - {apiGroups: [crd.antrea.io], resources: [egresses, externalippools], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [egresses/status], verbs: [patch]}

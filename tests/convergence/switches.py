@@ -48,6 +48,7 @@ MODES: dict[str, dict[str, Any]] = {
 # Why no switch disables these features of agent/registry.py.
 WITHOUT_SWITCH = {
     **dict.fromkeys(("LocalAPI", "Ports", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
+    **dict.fromkeys(("NodeProbes", "OVSHealth", "HostTables", "Drops"), "always runs"),
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
+from agent.net.wellknown import PROBE_IP, PROBE_NEXT_HOP
 from lab.addressing import routers
 from lab.handle import Lab
 from lab.inventory import LabPod
@@ -103,6 +104,8 @@ def wanted(mode: str, node: str, egress: bool = True) -> tuple[dict[str, str], b
         found |= {f"10.10.{number}.0/24": device, f"fd00:10:10:{number}::/64": device}
         if device == "antrea-gw0":
             found[f"fd00:10:10:{number}::1"] = device
+    if mode != "encap":
+        found |= {str(ip): "antrea-gw0" for ip in (*PROBE_IP.values(), *PROBE_NEXT_HOP.values())}
     return found, mode != "noEncap" or egress
 
 
@@ -126,7 +129,9 @@ def tunnel_traces(lab: Lab, node: str) -> bool:
     """Whether OVS has a tunnel port, or a flow that knows of one."""
     ports = lab.run_on_node(node, ["ovs-vsctl", "list-ports", "br-int"]).stdout.split()
     words = ("tun_dst", "tun_ipv6_dst", "antrea-tun0", "32768", "dl_dst=aa:bb:cc:dd:ee:ff")
-    return "antrea-tun0" in ports or any(word in line for line in flows(lab, node) for word in words)
+    # The host sends routed probes to the virtual MAC, too.
+    lines = [line for line in flows(lab, node) if "reg0=0x2/0xf," not in line or "tp_dst=1035" not in line]
+    return "antrea-tun0" in ports or any(word in line for line in lines for word in words)
 
 
 def seen_by(place: str, address: str, source: LabPod) -> str:

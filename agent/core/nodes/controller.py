@@ -148,6 +148,11 @@ class NodeController:
         """All nodes by name, this one included, as they are now; None before the first list."""
         return self._facts if self._informer.synced else None
 
+    @property
+    def installed(self) -> Mapping[str, RemoteNode]:
+        """The peers whose flows are declared, by name."""
+        return self._installed
+
     def cluster_size(self) -> int:
         """Return the number of Nodes, or 0 before the first list."""
         return len(self.known or ())

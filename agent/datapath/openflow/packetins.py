@@ -55,6 +55,7 @@ class Category(enum.IntEnum):
     GATEWAY_PROBE = 8  # not in upstream
     DNS_COPY = 9  # not in upstream
     RESET = 10  # not in upstream
+    NODE_PROBE = 11  # not in upstream
 
 
 BACKGROUND = frozenset((Category.DNS_COPY,))  # handled only while no DNS response waits in the queue
@@ -93,10 +94,14 @@ class PacketIns:
         category: Category,
         handler: Handler,
         namespace_of: Callable[[PacketIn], str] = labelled_namespace,
+        rate: int | None = None,
     ) -> None:
-        """Register a category's handler. It must be fast, and may raise ValueError for a malformed packet."""
+        """Register a category's handler. It must be fast, and may raise ValueError for a malformed packet.
+
+        ``rate`` replaces the configured limit.
+        """
         self._queues[category] = _Queue(
-            handler, namespace_of, PacketQueue(self.rate, self._namespace_percent)
+            handler, namespace_of, PacketQueue(rate or self.rate, self._namespace_percent)
         )
 
     def usage(self) -> Usage:

@@ -32,6 +32,7 @@ class Category(enum.IntEnum):
     TRACEFLOW = 7
     EXTERNAL_NODE_CONNECTIVITY = 8
     FLOW_EXPORT = 32  # not in upstream
+    NODE_PROBES = 33  # not in upstream
 
 
 ROUND_SHIFT = 48

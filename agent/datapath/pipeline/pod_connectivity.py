@@ -296,7 +296,7 @@ class ConnectivityFlows:
             if cidr.version not in self._families:
                 continue
             if isinstance(cidr, ipaddress.IPv4Network):
-                yield self._arp_reply(cidr[1])
+                yield self.arp_reply(cidr[1])
             if path_to(self._node, node, cidr) is not Path.TUNNEL:
                 yield self._build.flow(
                     t.L3_FORWARDING, priority, m.nw_dst(cidr), do=self._to_gateway(), goto=t.L3_DEC_TTL
@@ -324,7 +324,7 @@ class ConnectivityFlows:
             goto=t.L3_DEC_TTL,
         )  # fmt: skip
 
-    def _arp_reply(self, gateway: ipaddress.IPv4Address) -> Flow:
+    def arp_reply(self, gateway: ipaddress.IPv4Address) -> Flow:
         """Return the ARP responder flow for a peer's gateway IP, the host's next hop to that peer's Pods."""
         return self._build.flow(
             t.ARP_RESPONDER, NORMAL, m.arp(), m.arp_tpa(gateway), m.arp_op(1),

@@ -74,6 +74,7 @@ def _reg(number: int, first: int = 0, last: int = 31) -> Bits:
 
 PKT_SOURCE = _reg(0, 0, 3)
 FROM_TUNNEL, FROM_GATEWAY, FROM_POD, FROM_UPLINK, FROM_BRIDGE = 1, 2, 3, 4, 5
+FROM_PROBE = 7  # not in upstream; a probe between Nodes, which never reaches conntrack
 PKT_DESTINATION = _reg(0, 4, 7)
 TO_TUNNEL, TO_GATEWAY, TO_UPLINK = 1, 2, 4
 REWRITE_MAC = _reg(0, 9, 9)

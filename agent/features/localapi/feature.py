@@ -7,7 +7,7 @@ from typing import Any
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
-from agent.core.providers import PathMTUProvider, SupportBundleProvider
+from agent.core.providers import ConnectivityProvider, PathMTUProvider, SupportBundleProvider
 from agent.datapath.node_ovs_info import port_uuid, transport_info
 from agent.features.localapi.bundles import support_bundles
 from agent.features.localapi.info import AgentInfo, InfoWriter, Sources
@@ -103,7 +103,8 @@ class LocalAPI(Feature, SupportBundleProvider):
         path = packet_path(self.agent.settings, node)
         agent = self.agent
         mtu, local = agent.find(PathMTUProvider), agent.local_addresses
+        probes = agent.find(ConnectivityProvider)
         writer = InfoWriter(
-            agent.kube, self._info, node.name, lambda: agent.api.certificate, nat, path, mtu, local
+            agent.kube, self._info, node.name, lambda: agent.api.certificate, nat, path, mtu, local, probes
         )
         supervisor.start("agent-info", writer.run)

@@ -11,10 +11,10 @@ import msgspec
 
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.controller import PolicyController
-from agent.core.providers import PathMTUProvider
+from agent.core.providers import ConnectivityProvider, PathMTUProvider
 from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
-from apis.antrea import packetpath, pathmtu, sourcenat
+from apis.antrea import connectivity, packetpath, pathmtu, sourcenat
 from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.health import of_conditions
 from client import healthreport
@@ -143,11 +143,13 @@ class InfoWriter:
         path: packetpath.PacketPath | None = None,
         mtu: PathMTUProvider | None = None,
         local: LocalAddresses | None = None,
+        probes: ConnectivityProvider | None = None,
     ) -> None:
         self._client = client
         self._info = info
         self._node = node
         self._nat, self._path, self._mtu, self._local = nat, path, mtu, local
+        self._probes = probes
         self._ca = ca  # PEM of the local API's certificate
 
     async def run(self) -> None:
@@ -165,6 +167,8 @@ class InfoWriter:
             )
         if self._mtu is not None:
             values[pathmtu.ANNOTATION] = self._mtu.mtu_report()
+        if self._probes is not None:
+            values[connectivity.ANNOTATION] = self._probes.connectivity_report()
         encoded = {key: msgspec.json.encode(value).decode() for key, value in values.items()}
         return encoded | healthreport.annotation(healthreport.current())
 

@@ -20,6 +20,7 @@ from agent.datapath.pipeline.programmer import FlowProgrammer, ProgrammerError
 from agent.host import nft
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig, TrafficMode
+from agent.net.wellknown import PROBE_IP, PROBE_NEXT_HOP
 from apis.antrea import migration
 from runtime import metrics
 from tests.agent.pipeline.nodes import DUAL, NODE1, network
@@ -30,6 +31,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.lab
 
+PROBE_ROUTES = {str(ip) for ip in (*PROBE_IP.values(), *PROBE_NEXT_HOP.values())}
 ROUTED = replace(
     DUAL,
     traffic_mode=TrafficMode.NO_ENCAP,
@@ -83,7 +85,7 @@ async def following(
 
 def routes(host: Namespace) -> set[str]:
     listed = (host.run("ip", "-j", family, "route", "show", "proto", "97") for family in ("-4", "-6"))
-    return {route["dst"] for text in listed for route in json.loads(text or "[]")}
+    return {route["dst"] for text in listed for route in json.loads(text or "[]")} - PROBE_ROUTES
 
 
 def masquerades(host: Namespace) -> bool:

@@ -1,0 +1,1 @@
+"""Probes that find lost Pod traffic between Nodes."""

@@ -1,0 +1,46 @@
+"""The results of an agent's probes of other Nodes, published as an annotation of AntreaAgentInfo."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+ANNOTATION: Final = "node.antrea.io/connectivity"
+
+
+class State(enum.StrEnum):
+    """From best to worst."""
+
+    REACHABLE = "reachable"
+    UNKNOWN = "unknown"  # not probed, or the loss has not lasted long enough to be reported
+    LOSSY = "lossy"
+    UNREACHABLE = "unreachable"
+
+    @property
+    def is_failure(self) -> bool:
+        return self in (State.LOSSY, State.UNREACHABLE)
+
+
+class NodePath(msgspec.Struct, frozen=True, rename="camel"):
+    node: str
+    ip_version: int
+    state: State
+
+
+class Report(msgspec.Struct, frozen=True, rename="camel"):
+    agent_version: str  # after a rollback, the annotation stays but is no longer updated
+    ip_versions: tuple[int, ...] = ()  # in which the Node answers probes; none in networkPolicyOnly mode
+    paths: tuple[NodePath, ...] = ()
+
+
+def current_report(info: Mapping[str, Any]) -> Report | None:
+    """Return the report in an AntreaAgentInfo, unless it is missing, invalid or from another version."""
+    text = (info.get("metadata", {}).get("annotations") or {}).get(ANNOTATION, "")
+    try:
+        report = msgspec.json.decode(text, type=Report)
+    except (msgspec.DecodeError, RecursionError):
+        return None
+    return report if report.agent_version == info.get("version") else None
