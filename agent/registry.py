@@ -13,6 +13,7 @@ from agent.features.acceleration.feature import HostNetworkAcceleration
 from agent.features.antreaipam.feature import AntreaIPAM, Bridging
 from agent.features.bgp.feature import BGP
 from agent.features.conntracksettings.feature import ConntrackSettings
+from agent.features.drops.feature import Drops
 from agent.features.earlypods.feature import EarlyPods
 from agent.features.egress.feature import Egress
 from agent.features.encryption.ipsec.feature import IPsec
@@ -48,6 +49,7 @@ from agent.features.upstream.feature import UpstreamLeftovers
 FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
     Ports,
+    Drops,
     AntreaIPAM,
     Bridging,
     Pods,

@@ -23,11 +23,13 @@ from agent.host.deprecated_conntrack import flush_unmasqueraded
 from agent.host.localsources import local_sources
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import DISCARD_COPY, drop
 from agent.host.proberules import probe_chains
 from agent.host.tunnelrules import guard_chains, notrack_chains
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
 from agent.net.wellknown import MASQUERADED_TTL, UNTRACKED_MAC
+from apis.antrea.drops import DropReason
 from runtime import log
 
 logger = log.get(__name__)
@@ -162,7 +164,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: b
         lines += [
             "  chain pods {",
             "    type filter hook prerouting priority -450; policy accept;",
-            f"    iifgroup {HOST_ENDS} drop",
+            f"    iifgroup {HOST_ENDS} {DISCARD_COPY}",
             f'    iifname "{UNDERLAY}" notrack',
             "  }",
             *_label_masqueraded(config),
@@ -182,7 +184,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: b
             # Marked packets get here only if another process has removed the Egress SNAT table.
             lines.append(
                 f'    {family} saddr {{ {inside} }} oifname != "{config.gateway_name}" '
-                f"meta mark and {MASK:#x} != 0 drop"
+                f"meta mark and {MASK:#x} != 0 {drop(DropReason.EGRESS_NOT_READY)}"
             )
         if not config.no_snat:
             lines.append(

@@ -12,17 +12,21 @@ from __future__ import annotations
 import re
 import shutil
 import signal
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Protocol
 
+from agent.host.nft_drops import PREFIX
 from runtime import subprocesses
 
 TIMEOUT = 10.0  # seconds
 COPY_SUFFIX = "-protected"  # see ``nft_protection``
 EMPTY_TABLE = "inet antrea-empty"  # see ``isolated``
 UNKNOWN_PORT = -1  # stands for the writers of lost events
-_COUNTER = re.compile(rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)', re.MULTILINE)  # not in a comment
+# A counter outside a comment, and not one of ``nft_drops``.
+_COUNTER = re.compile(
+    rb'^[^"\n]*\bcounter packets (\d+) bytes (\d+)\b(?![^"\n]*"%s)' % PREFIX.encode(), re.MULTILINE
+)
 _NO_TABLE = re.compile(rb"^Error: (Could not process rule: )?No such file or directory", re.MULTILINE)
 
 
@@ -67,6 +71,8 @@ class Table:
     """Manages one nftables table, identified by family and name: ``Table("inet antrea")``."""
 
     protection: ClassVar[Protection | None] = None  # set for the whole process by ``protect_tables``
+    # Gets a table's name before its counters are deleted. Set for the whole process by the feature Drops.
+    before_deletion: ClassVar[Callable[[str], Awaitable[None]] | None] = None
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -112,7 +118,7 @@ class Table:
         return f"chain {name} {{".encode() in await _run("", "--terse", "list", "table", *self.name.split())
 
     async def counters(self) -> list[tuple[int, int]]:
-        """Return packets and bytes for each rule with a counter, in order. Raises like ``replace``."""
+        """Return packets and bytes of each counter without a reason, in order. Raises like ``replace``."""
         listing = await _run("", "--terse", "list", "table", *self.name.split())
         return [(int(packets), int(size)) for packets, size in _COUNTER.findall(listing)]
 
@@ -131,6 +137,8 @@ class Table:
         """
         if commands.startswith(f"table {self.name}"):
             commands = isolated(commands)
+        if Table.before_deletion and f"\ndelete table {self.name}\n" in commands:
+            await Table.before_deletion(self.name)
         self._changing += 1
         try:
             if self.protection:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from agent.host.nft_drops import drop
 from agent.net.model import NodeConfig
+from apis.antrea.drops import DropReason
 
 # Geneve's protocol type and VXLAN's flags. A reply to a client on the tunnel port has neither.
 _HEADERS = {"geneve": "@th,80,16 0x6558", "vxlan": "@th,64,32 0x08000000"}
+_DROP = drop(DropReason.TUNNEL_GUARD)
 
 
 def can_skip_conntrack(node: NodeConfig) -> bool:
@@ -27,9 +30,9 @@ def guard_chains(node: NodeConfig) -> list[str]:
         lines += _chain(
             f"tunnels_{hook}",
             f"{hook} priority filter - 3",
-            f"iifname {gateway} {leaving}{tunnels.match} ct state new,invalid drop",
+            f"iifname {gateway} {leaving}{tunnels.match} ct state new,invalid {_DROP}",
             # A Pod of another Node can reach a NodePort whose target is the tunnel port.
-            f"{tunnels.match} {leaving}ct state new ct status dnat drop",
+            f"{tunnels.match} {leaving}ct state new ct status dnat {_DROP}",
         )
     if can_skip_conntrack(node):
         # An untracked reply would reach the tunnel instead of the client. The agent's source NAT avoids the
@@ -37,7 +40,7 @@ def guard_chains(node: NodeConfig) -> list[str]:
         lines += _chain(
             "tunnels_snat",
             "postrouting priority srcnat + 2",
-            f"udp sport {tunnels.port} oifname != {gateway} ct direction original ct status snat drop",
+            f"udp sport {tunnels.port} oifname != {gateway} ct direction original ct status snat {_DROP}",
         )
     return lines
 

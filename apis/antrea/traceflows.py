@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from apis.antrea.drops import BY_WORD, DropReason
 from apis.kubernetes.meta import TimestampedMeta
 
 DEFAULT_TIMEOUT: Final = 20  # seconds
@@ -60,13 +61,28 @@ class Action(enum.StrEnum):
 
 
 TO_OTHER_CLUSTER: Final = "Multicluster"  # the componentInfo of a packet that leaves through a gateway
-TUNNEL_GUARD: Final = "TunnelGuard"  # the componentInfo of a Pod's tunnel packet, which Nodes drop
-HOLD: Final = "Hold"  # the componentInfo of a packet that a new Pod's hold drops
-# The componentInfo of a packet whose port does not work, with the port's state.
-PORT_MISSING, PORT_DOWN = "PortMissing", "PortDown"
+# If the component Forwarding drops a packet, the componentInfo is the reason.
+TUNNEL_GUARD: Final = DropReason.TUNNEL_GUARD.value
+HOLD: Final = DropReason.HOLD.value
+PORT_MISSING, PORT_DOWN = DropReason.PORT_MISSING.value, DropReason.PORT_DOWN.value
 PORT_FAULTS: Final = {PORT_MISSING: "missing", PORT_DOWN: "down"}
 DENIED: Final = frozenset({Action.DROPPED, Action.REJECTED})
 ENDS: Final = DENIED | {Action.DELIVERED, Action.OUT_OF_NETWORK}
+
+
+def drop_reason(component: str, info: str, action: str) -> DropReason | None:
+    """Return why the packet ended at an observation with these fields, or None if it was not denied."""
+    if action not in DENIED:
+        return None
+    if component == Component.LB:
+        return DropReason.NO_ENDPOINT
+    if component == Component.EGRESS:
+        return DropReason.STRICT_EGRESS
+    if component != Component.NETWORK_POLICY:
+        return BY_WORD.get(info)
+    if action == Action.REJECTED:
+        return DropReason.POLICY_REJECT
+    return DropReason.POLICY_ISOLATION if info.endswith("DefaultRule") else DropReason.POLICY_DROP
 
 
 class _Shape(msgspec.Struct, rename="camel", omit_defaults=True):

@@ -22,7 +22,9 @@ import yaml
 from agent.core.policies.disk import PolicyDisk
 from agent.core.policies.objects import Kind
 from agent.core.policies.stream import Put, decode
+from apis.antrea.drops import DropReason
 from tests.agent.policies.support import group_message, policy_message
+from tests.support.drops import dropping
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import end_within
 from tests.support.waiting import wait_until
@@ -221,7 +223,10 @@ def test_an_agent_comes_up_from_the_disk_and_a_restart_sends_nothing(node: Node)
     assert others == [0, 0, 0, 0]
     flows = [entry["flow"] for entry in json.loads(node.get(OF_P1))]
     assert any("nw_src=10.77.2.2" in flow and "conjunction" in flow for flow in flows)
-    assert any("table=IngressDefaultRule" in flow and flow.endswith("actions=drop") for flow in flows)
+    assert any(
+        "table=IngressDefaultRule" in flow and flow.endswith(dropping(DropReason.POLICY_ISOLATION))
+        for flow in flows
+    )
     one = [entry["flow"] for entry in json.loads(node.get(f"{OF_P1}&rule=ingress[0]"))]
     assert one
     assert set(map(_match, one)) <= set(map(_match, flows))

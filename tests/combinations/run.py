@@ -12,6 +12,7 @@ from tests.combinations import checks
 from tests.combinations.catalog import Configuration, Refusal
 from tests.combinations.scene import Scene, open_scene
 from tests.combinations.traffic import wait
+from tests.support.drops import drops_without_reason
 from tests.support.lab import agent_get
 
 
@@ -25,6 +26,7 @@ async def check_configuration(configuration: Configuration, lab: Lab) -> None:
             results = await asyncio.gather(*(_failures(scene, name) for name in configuration.features))
             assert not any(results), f"round {number} of {configuration}:\n{''.join(results)}"
         await _expect_no_duplicate_watches(lab)
+        assert await asyncio.to_thread(drops_without_reason, lab, "node-1") == []
 
 
 async def _expect_no_duplicate_watches(lab: Lab) -> None:

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from subprocess import CalledProcessError
 from typing import Any
 
+from apis.antrea.drops import DropReason
 from client.errors import ApiError
 from client.resources import NODES
 from client.rest import RestClient
@@ -24,6 +25,7 @@ from tests.chaos.clients import FEATURES, Clients
 from tests.chaos.stages import Stage
 from tests.convergence import state, switches
 from tests.convergence.scenario import NODE, POOL_POD, Scenario, objects
+from tests.support.drops import dropping
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
 from tests.support.release import CHECKOUT
@@ -32,7 +34,9 @@ from tests.support.waiting import TIMEOUT, eventually
 
 QUIET = 3.0  # seconds without a change; longer than the agent keeps a deleted rule's counters
 # A flow of agent/features/peers/released.py, which must expire.
-HELD_CIDR = re.compile(r"table=L3Forwarding, priority=191,\w+,\w+_dst=\S+ actions=drop")
+HELD_CIDR = re.compile(
+    r"table=L3Forwarding, priority=191,\w+,\w+_dst=\S+ " + re.escape(dropping(DropReason.UNKNOWN_NODE))
+)
 # The host's own configuration. The agent sets an uplink up, but never down: others may depend on it by then.
 TRUNK_UP = ("ip", "link", "set", "trunk0", "up")
 BRIDGE_CONFIG = "AntreaNodeConfig/all-nodes"  # POOL_POD cannot start without its secondary bridge

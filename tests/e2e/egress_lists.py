@@ -9,11 +9,13 @@ from ipaddress import ip_address
 
 import pytest
 
+from apis.antrea.drops import DropReason
 from apis.labels import ZONE_LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from lab import pods
 from lab.addressing import OUTSIDE
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, is_readable, selecting
+from tests.support.drops import counted
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
@@ -169,6 +171,9 @@ def assert_the_destination_decides(egress):
     egress.place("b", "none")
     egress.wait_until_seen_as("", "")
     assert sources(egress.pods[0], egress.servers) == {LOST}
+    wait_until(
+        lambda: counted(egress.lab, egress.pods[0].node)[DropReason.STRICT_EGRESS], "the drops are counted"
+    )
 
     egress.patch(partner, strictEnforcement=False)
     egress.wait_until_seen_as("a", "a")

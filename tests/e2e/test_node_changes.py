@@ -9,12 +9,14 @@ import pytest
 import pytest_asyncio
 
 from agent.net import dns
+from apis.antrea.drops import DropReason
 from client.resources import AGENT_INFOS, CLUSTER_POLICIES, PODS
 from lab import apply, inventory, pods
 from lab.addressing import OUTSIDE
 from tests.agent.packets import dnsserver
 from tests.e2e.requests import expect, request, run
 from tests.e2e.test_egress import API, pool_and_egress
+from tests.support.drops import dropping
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -178,7 +180,7 @@ async def test_a_new_pod_cidr_is_used_and_pods_of_the_old_one_are_reported(clust
     old = await cluster.pod("server")
     cidrs = cluster.lab.reregister("node-2", keep_pods=True)
     flows = partial(cluster.lab.run_on_node, "node-1", ["ovs-ofctl", "-OOpenFlow15", "dump-flows", "br-int"])
-    await eventually(lambda: "nw_dst=10.10.2.0/24 actions=drop" in flows().stdout)
+    await eventually(lambda: f"nw_dst=10.10.2.0/24 {dropping(DropReason.UNKNOWN_NODE)}" in flows().stdout)
     await cluster.create(pods.pod("new", node="node-2"))
     await cluster.wait_info(lambda info: tuple(info["nodeSubnets"]), cidrs)
     await cluster.assert_connected("new")

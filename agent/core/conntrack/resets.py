@@ -32,6 +32,7 @@ from agent.net.frame import frame, tcp_header
 from agent.net.packet import Packet, address
 from agent.net.protocols import TCP_ACK, TCP_RST, TCP_SYN
 from agent.net.reject_packets import TTL, refusal
+from apis.antrea.drops import DropReason
 
 _OWNER = "ended-connections"
 _PRIORITY = HIGH + 50  # before all flows that forward a known connection
@@ -137,10 +138,11 @@ def _source_nat(mark: int, version: int) -> bytes:
 def _flows(build: Builder, metered: bool) -> Iterator[Flow]:
     pause = a.controller(CONTROLLER_ID, bytes((Category.RESET,)), pause=True)
     again = a.resubmit(build.layout.number(t.CONNTRACK_STATE))
-    report = (a.meter(RESET_METER) if metered else b"", pause, r.REJECTION.load(1), again)
+    counted = build.count_drop(DropReason.CONNECTION_ENDED)
+    report = (counted, a.meter(RESET_METER) if metered else b"", pause, r.REJECTION.load(1), again)
     ended = (m.ct_state("+trk"), r.ENDED_MARK.match(1), r.REJECTION.match(0))
     for version in families(build.layout):
-        yield build.flow(t.CONNTRACK_STATE, _PRIORITY, m.ip(version), *ended)
+        yield build.drop(DropReason.CONNECTION_ENDED, t.CONNTRACK_STATE, _PRIORITY, m.ip(version), *ended)
         yield build.flow(
             t.CONNTRACK_STATE, _PRIORITY + 1, m.protocol(f.PROTO_TCP, version), *ended, do=report
         )

@@ -60,7 +60,7 @@ class UserspaceTableWithSCTP(UserspaceTable):
                 m.tp_src(f.PROTO_SCTP, entry.port, version=entry.version),
                 m.tp_dst(f.PROTO_SCTP, entry.source_port, version=entry.version),
             )
-            key = build.flow(t.SCTP_LEARNED, 0, *match).key
+            key = build.key(t.SCTP_LEARNED, 0, *match)
             if not self._send(
                 functools.partial(messages.flow_mod, command=messages.FlowCommand.DELETE, key=key)
             ):

@@ -4,6 +4,7 @@
     chain egress    outgoing traffic, likewise
     chain staged-…  the same, including staged rules: counts and logs, but accepts everything
     chain rule-N    the alternatives of a rule that has several ports or protocols
+    chain deny      the Drop action
     chain refuse    the Reject action; sends a reset, because TCP over IPv6 reacts slowly to ICMP
     chain open-…    only with rules that end connections; see `_open_connection_chains`
     set rule-N-V    a rule's peer addresses (IPvV), which change as Pods come and go
@@ -27,7 +28,9 @@ from collections.abc import Iterable, Mapping, Sequence, Set
 import msgspec
 
 from agent.core.policies.wire import unenforced
+from agent.host.nft_drops import drop
 from agent.net.model import Action, Direction, IPNetwork, PolicyRule, ServicePort
+from apis.antrea.drops import DropReason
 
 LOGS_PER_SECOND = 100  # rate limit per rule in the kernel log
 LONGEST_LABEL = 12  # characters; the kernel cuts off long prefixes (Antrea)
@@ -43,17 +46,18 @@ _CHAINS = {
     Direction.INGRESS: ("ingress", "input", "iifname", "saddr"),
     Direction.EGRESS: ("egress", "output", "oifname", "daddr"),
 }
-_VERDICTS = {Action.ALLOW: "accept", Action.DROP: "drop", Action.REJECT: "jump refuse"}
+_VERDICTS = {Action.ALLOW: "accept", Action.DROP: "jump deny", Action.REJECT: "jump refuse"}
+_DENY = ("  chain deny {", f"    {drop(DropReason.POLICY_DROP)}", "  }")
 _REFUSE = (
     "  chain refuse {",
-    "    meta l4proto tcp reject with tcp reset",
-    "    reject",
+    f"    meta l4proto tcp {drop(DropReason.POLICY_REJECT, verdict='reject with tcp reset')}",
+    f"    {drop(DropReason.POLICY_REJECT, verdict='reject')}",
     "  }",
 )
 _END = (
     "  chain open-end {",
-    "    meta l4proto tcp reject with tcp reset",
-    "    drop",
+    f"    meta l4proto tcp {drop(DropReason.CONNECTION_ENDED, verdict='reject with tcp reset')}",
+    f"    {drop(DropReason.CONNECTION_ENDED)}",
     "  }",
 )
 _PROBES = f"meta priority {PROBE_PRIORITY >> 16:x}:{PROBE_PRIORITY & 0xFFFF:x} tcp flags & syn == syn"
@@ -154,8 +158,9 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
             ]
             counters += in_core
     lines += _open_connection_chains(ordered, exceptions, sets)
-    if any(_VERDICTS[Action.REJECT] in line for line in lines):
-        lines = [*_REFUSE, *lines]
+    for action, target in ((Action.DROP, _DENY), (Action.REJECT, _REFUSE)):
+        if any(_VERDICTS[action] in line for line in lines):
+            lines = [*target, *lines]
     return Ruleset("".join(f"{line}\n" for line in lines), sets, tuple(counters))
 
 

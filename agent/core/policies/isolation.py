@@ -15,6 +15,7 @@ from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.net.model import Direction, PodInterface
+from apis.antrea.drops import DropReason
 from runtime import log
 
 logger = log.get(__name__)
@@ -30,11 +31,11 @@ def isolate(programmer: FlowProgrammer, pods: Iterable[PodInterface], unknown: s
     }
     if programmer.node.proxy_all:  # policies can also be applied to Services
         matches[Direction.INGRESS] += [r.TO_NODE_PORT.match(1), r.TO_EXTERNAL.match(1)]
-    flow, new = programmer.builder(Category.NETWORK_POLICY).flow, m.ct_state("+new+trk")
+    drop, new = programmer.builder(Category.NETWORK_POLICY).drop, m.ct_state("+new+trk")
     programmer.set_flows(
         f"unknown-{unknown}",
         [
-            flow(*TABLES[direction].entry(programmer.layout), new, match)
+            drop(DropReason.POLICIES_UNKNOWN, *TABLES[direction].entry(programmer.layout), new, match)
             for direction in Direction
             for match in matches[direction]
         ],

@@ -23,12 +23,13 @@ from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.packetins import CONTROLLER_ID, Category
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import LOW, Builder
+from agent.datapath.pipeline.building import LOW, NO_DROP, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.packet_in_flows import POLICY_METER
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.tables import Stage
 from agent.net.model import Direction
+from apis.antrea.drops import DropReason
 
 _NEW = m.ct_state("+new+trk")
 REMEMBER = a.move(r.SERVICE_STATE.field, f.CT_LABEL, to=r.STATE_LABEL.first)
@@ -48,11 +49,14 @@ def fragment_flows(build: Builder, metered: bool) -> Iterator[Flow]:
     for version in families(build.layout):
         new = [m.fragment(version), _NEW, r.SERVICE_MARK.match(0)]
         # Drop fragmented first TCP packets, which only serve to evade port rules.
-        yield flow(t.CONNTRACK_STATE, LOW + 1, *new, m.protocol(f.PROTO_TCP, version))
+        yield build.drop(
+            DropReason.FRAGMENT, t.CONNTRACK_STATE, LOW + 1, *new, m.protocol(f.PROTO_TCP, version)
+        )
         known, unknown = r.PORT_MARK.match(1), r.PORT_MARK.match(0)
         if version == 4:  # in IPv6, only the first fragment has the protocol
             new.append(m.protocol(f.PROTO_UDP))
-            yield flow(t.CONNTRACK_STATE, LOW, *new, unknown, r.OPENED.match(1))  # opening it failed
+            # The agent has failed to open the connection.
+            yield build.drop(DropReason.FRAGMENT, t.CONNTRACK_STATE, LOW, *new, unknown, r.OPENED.match(1))
         yield flow(t.CONNTRACK_STATE, LOW, *new, unknown, r.OPENED.match(0), do=asking)
         yield flow(t.CONNTRACK_STATE, LOW, *new, known, do=(RECALL,), goto=Stage.EGRESS_SECURITY)
 
@@ -60,7 +64,7 @@ def fragment_flows(build: Builder, metered: bool) -> Iterator[Flow]:
         commit = a.ct(r.ZONE[version], commit=True, execute=r.PORT_MARK.load(1) + REMEMBER)
         opening = (m.protocol(f.PROTO_UDP, version), r.OPENING.match(1))
         yield flow(first, priority + 1, *opening, r.SERVICE_MARK.match(0), do=(*noted, commit))
-        yield flow(first, priority + 1, *opening, r.SERVICE_MARK.match(1))
+        yield flow(first, priority + 1, *opening, r.SERVICE_MARK.match(1), do=(NO_DROP,))
 
 
 def match_destination_port(version: int, port: int, mask: int) -> bytes:

@@ -32,6 +32,7 @@ from agent.datapath.pipeline.unconfirmed import unconfirmed_flows
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface, RemoteNode
 from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
 from agent.net.wellknown import EGRESS_REPLY_MAC, MASQUERADED_TTL
+from apis.antrea.drops import DropReason
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
 MULTICAST6 = ipaddress.ip_network("ff00::/8")
@@ -188,7 +189,9 @@ class ConnectivityFlows:
             ip, zone = m.ip(version), r.ZONE[version]
             state = a.ct(zone, table=layout.number(t.CONNTRACK_STATE), nat=a.nat())
             yield flow(t.CONNTRACK_ZONE, NORMAL, ip, do=(state,))
-            yield flow(t.CONNTRACK_STATE, NORMAL, ip, m.ct_state("+inv+trk"))
+            yield self._build.drop(
+                DropReason.INVALID_STATE, t.CONNTRACK_STATE, NORMAL, ip, m.ct_state("+inv+trk")
+            )
             yield flow(
                 t.CONNTRACK_STATE, LOW, ip, m.ct_state("-new+trk"), r.SERVICE_MARK.match(0),
                 goto=Stage.EGRESS_SECURITY,
@@ -212,6 +215,8 @@ class ConnectivityFlows:
             ttl = self._build.next(t.L3_DEC_TTL)
             yield flow(t.L3_DEC_TTL, HIGH, m.ip(version), r.PKT_SOURCE.match(r.FROM_GATEWAY), goto=ttl)
             yield flow(t.L3_DEC_TTL, NORMAL, m.ip(version), do=(a.dec_ttl(),), goto=ttl)
+            last_hop = (m.ip(version), m.exact(f.IP_TTL, 1))
+            yield self._build.drop(DropReason.TTL_EXPIRED, t.L3_DEC_TTL, NORMAL + 1, *last_hop)
             if node.traffic_mode.chained:
                 yield flow(t.L3_FORWARDING, LOW, m.ip(version), do=to_gateway, goto=t.L3_DEC_TTL)
         for cidr in node.pod_cidrs:

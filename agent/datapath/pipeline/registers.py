@@ -89,6 +89,7 @@ PACKET_IN_REASON = _reg(0, 25, 31)
 TARGET_PORT = _reg(1)
 SWAP = _reg(2)
 PACKET_IN_TABLE = _reg(2, 0, 7)
+DROP_REASON = _reg(2, 8, 15)  # the code of a DropReason
 # For a DNS response: 0 until the agent's liveness port is tested, then NO_PORT if it may bypass the agent.
 AGENT_PORT = _reg(2, 16, 31)
 DENIED_CONJUNCTION = _reg(3)  # the rule's id, where DENIED is set

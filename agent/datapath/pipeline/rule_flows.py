@@ -45,8 +45,8 @@ class _Side:
     def __init__(self, build: Builder, direction: Direction, node: NodeConfig) -> None:
         self.tables = TABLES[direction]
         self.verdicts = Verdicts(build, direction, node)
-        self.head = build.flow(self.tables.kubernetes, NORMAL).key  # table and priority begin a flow's key
-        self.default_head = build.flow(self.tables.default, NORMAL).key
+        self.head = build.key(self.tables.kubernetes, NORMAL)  # table and priority begin a flow's key
+        self.default_head = build.key(self.tables.default, NORMAL)
 
 
 class RuleFlows:

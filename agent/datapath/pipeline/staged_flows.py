@@ -23,7 +23,7 @@ from agent.datapath.openflow.packetins import CONTROLLER_ID, Category
 from agent.datapath.pipeline import cookies
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import LOW, MISS, NORMAL
+from agent.datapath.pipeline.building import LOW, MISS, NO_DROP, NORMAL
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
 from agent.datapath.pipeline.packet_in_flows import STAGED_METER, Disposition, meter
@@ -208,7 +208,7 @@ class StagedFlows:
         if rule.staged:
             do += self._noted(number, TABLES[rule.direction].of(rule.precedence))
         elif rule.action is Action.ALLOW:
-            do, goto = (), None
+            do, goto = (NO_DROP,), None
         return self._build.flow(table, priority, m.conj_id(number), *match, do=do, goto=goto)
 
     def _isolation(self, rule: PolicyRule, pod: Address) -> Iterator[Flow]:
@@ -233,7 +233,7 @@ class StagedFlows:
         return a.clone(b"".join(self.namespace_meters.actions(Category.STAGED, rule.policy.namespace)))
 
     def _counter(self, rule: PolicyRule, number: int, logged: bool) -> Flow:
-        do = (self._log_of(rule),) if logged else ()
+        do = (self._log_of(rule) if logged else NO_DROP,)
         flow = self._build.flow(t.STAGED_METRIC, NORMAL, r.STAGED_RULE.match(number), do=do)
         return Flow(flow.key, flow.cookie | number, flow.body)
 

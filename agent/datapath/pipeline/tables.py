@@ -209,6 +209,8 @@ _FIXED |= {TUNNEL_SENDER: 230, FROM_NODE: 231, POD_LOCATION: 232, FROM_PEER: 233
 LABEL_IDENTITY = _table("LabelIdentity", Stage.ROUTING, _IP)  # sets tun_id in packets to other clusters
 PEER_IDENTITY = _table("PeerIdentity", Stage.VALIDATION, _IP)  # makes it nonzero in packets from them
 _FIXED |= {LABEL_IDENTITY: 235, PEER_IDENTITY: 236}
+DROPPED = _table("Dropped", Stage.OUTPUT, _IP)  # counts dropped packets by reason (see Builder.drop)
+_FIXED |= {DROPPED: 250}
 
 
 class Layout:

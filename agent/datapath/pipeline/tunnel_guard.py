@@ -20,6 +20,7 @@ from agent.datapath.pipeline.building import HIGH, Builder
 from agent.datapath.pipeline.fragments import match_destination_port
 from agent.net.model import NodeConfig
 from agent.net.tunnels import Tunnels
+from apis.antrea.drops import DropReason
 
 PRIORITY = HIGH + 100  # in L2ForwardingCalc, above all flows that choose a port
 LINK_LOCAL = ipaddress.ip_network("fe80::/10")
@@ -29,14 +30,16 @@ _REQUEST = m.ct_state("-rpl+trk")  # a client can happen to use the tunnels' por
 
 def tunnel_guard_flows(build: Builder, node: NodeConfig) -> Iterator[Flow]:
     for match in dropped_requests(node):
-        yield build.flow(t.L2_FORWARDING_CALC, PRIORITY, *match)
+        yield build.drop(DropReason.TUNNEL_GUARD, t.L2_FORWARDING_CALC, PRIORITY, *match)
     if node.userspace_datapath and node.tunnels and not node.tunnel_packets_from_pods:
         # No Node sends to these addresses, so the packets can be recognized after decapsulation.
         own = () if node.traffic_mode.chained else node.gateway_ips
         for network in (*map(ipaddress.ip_network, own), *([LINK_LOCAL] if node.ipv6 else [])):
             field = f.TUN_DST if network.version == 4 else f.TUN_IPV6_DST
             destination = m.masked(field, int(network.network_address), int(network.netmask))
-            yield build.flow(t.ROOT_CLASSIFIER, HIGH, m.in_port(node.tunnel_ofport), destination)
+            yield build.drop(
+                DropReason.TUNNEL_GUARD, t.ROOT_CLASSIFIER, HIGH, m.in_port(node.tunnel_ofport), destination
+            )
 
 
 def dropped_requests(node: NodeConfig) -> Iterator[tuple[bytes, ...]]:

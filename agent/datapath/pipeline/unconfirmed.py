@@ -18,6 +18,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import LOW, NORMAL, Builder
 from agent.datapath.pipeline.policy_tables import TABLES
+from apis.antrea.drops import DropReason
 
 
 def unconfirmed_flows(build: Builder, version: int, confirm: bytes) -> Iterator[Flow]:
@@ -25,7 +26,9 @@ def unconfirmed_flows(build: Builder, version: int, confirm: bytes) -> Iterator[
     unconfirmed = (m.ip(version), r.CONN_SOURCE.match(0))
     # Reject responses and injected Traceflow packets come from the agent.
     untrusted = (*unconfirmed, r.REJECTION.match(0), r.L7_BEHIND.match(0))
-    yield build.flow(t.CONNTRACK_STATE, NORMAL - 2, *untrusted, m.ct_state("-new+trk"))
+    yield build.drop(
+        DropReason.INVALID_STATE, t.CONNTRACK_STATE, NORMAL - 2, *untrusted, m.ct_state("-new+trk")
+    )
 
     # Policies may allow the other direction, so such a packet replaces the entry and is checked as new.
     reverse = (m.ct_state("+est-rel+rpl+trk"), r.SERVICE_MARK.match(0))
@@ -37,5 +40,5 @@ def unconfirmed_flows(build: Builder, version: int, confirm: bytes) -> Iterator[
     resumed = (m.ct_state("-new+est-rpl+trk"), r.SNAT_MARK.match(0))
     for tables in TABLES.values():
         first, established = tables.entry(build.layout)
-        yield build.flow(first, established + 1, *untrusted, *resumed)
+        yield build.drop(DropReason.INVALID_STATE, first, established + 1, *untrusted, *resumed)
     yield build.flow(t.CONNTRACK_COMMIT, LOW, *unconfirmed, *resumed, do=(confirm,))

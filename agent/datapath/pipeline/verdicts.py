@@ -24,6 +24,7 @@ from agent.datapath.pipeline.packet_in_flows import Disposition, Reason, copy_gr
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.tables import Table
 from agent.net.model import Action, Direction, NodeConfig
+from apis.antrea.drops import DropReason
 
 _SENTINEL = 0xA5C3F00D
 
@@ -126,7 +127,8 @@ class Verdicts:
         """Return the body of the default-deny flows for isolated Pods."""
         if logged not in self._isolation:
             do, goto = verdict_actions(self._build, None, self._tables.default, None, logged, self._exported)
-            flow = self._build.flow(self._tables.default, NORMAL, do=do, goto=goto)
+            counted = self._build.count_drop(DropReason.POLICY_ISOLATION)
+            flow = self._build.flow(self._tables.default, NORMAL, do=(counted, *do), goto=goto)
             self._isolation[logged] = flow.body
         return self._isolation[logged]
 
@@ -166,4 +168,5 @@ class Verdicts:
         noted = (r.DENIED_CONJUNCTION.load(_SENTINEL), r.DENIED.load(1))
         yield _Template(build.flow(table, LOW, m.conj_id(_SENTINEL), do=(*noted, *do), goto=goto), 0)
         match = (r.DENIED.match(1), r.DENIED_CONJUNCTION.match(_SENTINEL))
-        yield _Template(build.flow(metric, NORMAL, *match), None)
+        reason = DropReason.POLICY_REJECT if action is Action.REJECT else DropReason.POLICY_DROP
+        yield _Template(build.drop(reason, metric, NORMAL, *match), None)

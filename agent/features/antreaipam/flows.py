@@ -20,12 +20,13 @@ from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, LOW, NORMAL
+from agent.datapath.pipeline.building import HIGH, LOW, NO_DROP, NORMAL
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.tables import Stage
 from agent.net.model import IPAddress, NodeConfig, PodInterface, PoolSubnet
 from agent.net.wellknown import POOL_MAC_PREFIX, UNTRACKED_MAC
+from apis.antrea.drops import DropReason
 
 TAGGING_OFPORT, WIRE_OFPORT = UPLINK_OFPORT + 1, UPLINK_OFPORT + 2
 _TAGGED = 0x1000  # OFPVID_PRESENT
@@ -45,9 +46,9 @@ class BridgingFlows:
         self._to_host = (a.set_mac(f.ETH_DST, node.gateway_mac), r.PKT_DESTINATION.load(r.TO_GATEWAY))
         # The host routes these requests, but the replies go straight to the Pod.
         self._through_host = (*self._to_host, a.set_mac(f.ETH_SRC, UNTRACKED_MAC))
-        flow = self._build.flow
+        # Most of these frames are copies of ARP broadcasts, and of traffic for other Nodes.
         static = [
-            flow(t.ROOT_CLASSIFIER, HIGH, m.in_port(port))
+            self._build.flow(t.ROOT_CLASSIFIER, HIGH, m.in_port(port), do=(NO_DROP,))
             for port in (UPLINK_OFPORT, TAGGING_OFPORT, WIRE_OFPORT)
         ]
         static.append(self._switch(HIGH + 50, r.PKT_DESTINATION.match(r.TO_UPLINK), UPLINK_OFPORT))
@@ -112,7 +113,9 @@ class BridgingFlows:
         """Yield the flows by which the Pod's IP packets enter and leave the pipeline."""
         flow, port, source = self._build.flow, m.in_port(pod.ofport), (m.dl_src(pod.mac), m.nw_src(ip))
         # A Pod must not choose a VLAN by tagging its own frames.
-        yield flow(t.ROOT_CLASSIFIER, HIGH, port, m.masked(f.VLAN_VID, _TAGGED, _TAGGED))
+        yield self._build.drop(
+            DropReason.SPOOFED_SOURCE, t.ROOT_CLASSIFIER, HIGH, port, m.masked(f.VLAN_VID, _TAGGED, _TAGGED)
+        )
         yield flow(t.ROOT_CLASSIFIER, HIGH + 1, m.in_port(TAGGING_OFPORT), *source, do=_to_wire(vlan))
         yield flow(
             t.ROOT_CLASSIFIER, HIGH + 1, _FROM_WIRE, _tag(vlan), m.dl_dst(pod.mac), m.nw_dst(ip),

@@ -29,6 +29,7 @@ from agent.host.arp_probe import answers_arp
 from agent.host.gateway import link_index
 from agent.host.hostwatch import HostSubscription
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import DISCARD_COPY
 from agent.host.offload import disable_checksum_offload
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork
@@ -175,7 +176,7 @@ def chains(device: str, next_hops: Mapping[IPNetwork, IPAddress], userspace: boo
         rules.insert(0, f'ether type ip fwd ip to ip daddr map @next-hops device "{device}"')
     text += _chain("to-network", HOST_END, *rules)
     if userspace:  # OVS reads copies; drop the originals
-        text += _chain("copied", BRIDGING_PORT, "drop")
+        text += _chain("copied", BRIDGING_PORT, DISCARD_COPY)
     return text
 
 

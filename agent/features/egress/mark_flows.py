@@ -29,6 +29,7 @@ from agent.datapath.pipeline.tables import Stage
 from agent.features.egress.model import Choice, LocalIP, PodEgress
 from agent.host.mac_mark import CARRIERS, CARRIERS_MASK, carrier
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
+from apis.antrea.drops import DropReason
 
 _PORT_BUCKETS = 64  # new connections are divided among addresses by six bits of their source port
 
@@ -60,7 +61,7 @@ class EgressMarkFlows:
                 )  # fmt: skip
             # Drop traffic tunneled to an Egress IP that has moved: it must not use the Node IP.
             for new in self._tracked(version, "+new+trk"):
-                yield flow(t.EGRESS_MARK, LOW, *new, from_tunnel)
+                yield self._build.drop(DropReason.EGRESS_NOT_READY, t.EGRESS_MARK, LOW, *new, from_tunnel)
         yield self._to_host(MISS)
         yield flow(
             t.L2_FORWARDING_CALC, NORMAL, m.masked(f.ETH_DST, CARRIERS, CARRIERS_MASK),
@@ -101,7 +102,9 @@ class EgressMarkFlows:
     def held(self, pod: PodInterface) -> Iterator[Flow]:
         for version in self._families:
             for tracked in self._tracked(version, "+trk"):
-                yield self._build.flow(t.EGRESS_MARK, LOW, *tracked, m.in_port(pod.ofport))
+                yield self._build.drop(
+                    DropReason.EGRESS_NOT_READY, t.EGRESS_MARK, LOW, *tracked, m.in_port(pod.ofport)
+                )
 
     def pod(self, egress: PodEgress, end: IPAddress | None = None) -> Iterator[Flow]:
         """Yield the flows of a Pod's route. With IPsec, ``end`` is the address of the Egress IP's Node."""
@@ -126,7 +129,9 @@ class EgressMarkFlows:
             yield self._to_host(priority, *match)
 
     def drop(self) -> Flow:
-        return self._build.flow(t.EGRESS_MARK, NORMAL + 2, r.EGRESS_STEP.match(r.TO_DROP))
+        return self._build.drop(
+            DropReason.STRICT_EGRESS, t.EGRESS_MARK, NORMAL + 2, r.EGRESS_STEP.match(r.TO_DROP)
+        )
 
     def choose(self, choices: Sequence[Choice], ends: Mapping[IPAddress, IPAddress | None]) -> Iterator[Flow]:
         """Yield the flows that give a connection one of an Egress's addresses, and keep it there."""

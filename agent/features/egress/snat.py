@@ -22,14 +22,17 @@ from agent.host.localsources import local_senders
 from agent.host.mac_mark import MASK, MACMark
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
+from agent.host.nft_drops import drop
 from agent.net.model import IPAddress, NodeConfig
 from agent.net.tunnels import source_nat
+from apis.antrea.drops import DropReason
 from runtime import log
 
 logger = log.get(__name__)
 
 TABLE = "inet antrea-egress"
 HANDOVER_TABLE = "inet antrea-egress-handover"  # see ``handover.guard``
+_DROP = drop(DropReason.EGRESS_NOT_READY)
 PAUSES = (0.2, 0.5, 1.0, 2.0, 4.0)
 """Seconds between attempts to flush an IP's stale connections. A later flush would mostly hit new ones."""
 
@@ -120,10 +123,10 @@ class SourceNAT:
             "    type filter hook forward priority filter; policy accept;",
             f'    iifname != "{gateway}" accept',
             f'    oifname "{gateway}" accept',
-            f"    meta mark and {MASK:#x} != {{ {', '.join(hex(mark) for mark in known)} }} drop",
+            f"    meta mark and {MASK:#x} != {{ {', '.join(hex(mark) for mark in known)} }} {_DROP}",
         ]
         lines += [
-            f"    {match} ct status confirmed ct direction original ct mark set {OUTDATED:#x} drop"
+            f"    {match} ct status confirmed ct direction original ct mark set {OUTDATED:#x} {_DROP}"
             for match in self._outdated_matches(families)
         ]
         # If a subnet's policy routes (``EgressRoutes``) are missing, drop its packets rather than use the
@@ -132,5 +135,5 @@ class SourceNAT:
             if (subnet := local.subnet) is not None:
                 network = ipaddress.ip_network((subnet.gateway, subnet.prefix_length), strict=False)
                 match = self._crossing.nft_match(local.mark)
-                lines.append(f"    {match} rt {family} nexthop != {network} drop")
+                lines.append(f"    {match} rt {family} nexthop != {network} {_DROP}")
         return "".join(f"{line}\n" for line in (*lines, "  }")) + (replies.chains(self._node) if ips else "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import partial
 
 from agent.core.interfaces import InterfaceStore
 from agent.datapath.openflow.codec import fields as f
@@ -21,6 +22,7 @@ from agent.features.egress.inputs import Egress
 from agent.features.egress.mark_flows import route_priority
 from agent.features.egress.parts import Groups
 from agent.net.model import IPNetwork
+from apis.antrea.drops import DropReason
 from apis.egress_routes import ALL_DESTINATIONS, EVERYWHERE, Candidate, routing_table
 from client.informer import Informer
 from runtime.workqueue import ReconcileLoop
@@ -68,6 +70,7 @@ class StrictDrops:
             do = (r.PKT_DESTINATION.load(r.TO_GATEWAY),)
             return build.flow(t.L3_FORWARDING, priority, *match, do=do, goto=t.L2_FORWARDING_CALC)
 
+        drop = partial(build.drop, DropReason.STRICT_EGRESS, t.L3_FORWARDING)
         if not (ports := self._strict_egresses_by_port()):
             return
         yield from (allow(_EXCEPTED, m.nw_dst(cidr)) for cidr in self._excepted)
@@ -77,7 +80,7 @@ class StrictDrops:
             for port, candidates in ports.items():
                 for prefix, name in routing_table(candidates, version).items():
                     route = route_priority(prefix), m.in_port(port), m.nw_dst(prefix)
-                    yield build.flow(t.L3_FORWARDING, *route) if name else allow(*route)
+                    yield drop(*route) if name else allow(*route)
 
     def _strict_egresses_by_port(self) -> dict[int, list[Candidate]]:
         """An Egress that has not been received yet counts as strict."""

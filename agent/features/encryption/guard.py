@@ -21,9 +21,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import drop, note_of
 from agent.net.model import IPAddress, IPNetwork
 from agent.net.tunnels import Tunnels
 from agent.net.wellknown import FLOWTABLE, TUNNEL_PORTS
+from apis.antrea.drops import DropReason
 from runtime.errors import ConfigurationError
 from runtime.files import replace_file
 
@@ -75,7 +77,8 @@ async def confine_pods(gateway: str) -> None:
         f"table {TABLE}\n"
         f"add chain {TABLE} confined {{ type filter hook forward priority 300; policy accept; }}\n"
         f"flush chain {TABLE} confined\n"
-        f'add rule {TABLE} confined iifname "{gateway}" oifname != "{gateway}" counter drop\n'
+        f'add rule {TABLE} confined iifname "{gateway}" oifname != "{gateway}" '
+        f"{drop(DropReason.UNKNOWN_NODE)}\n"
     )
 
 
@@ -87,12 +90,12 @@ def ruleset(
     nodes: Collection[IPAddress] = (),
 ) -> str:
     """Return the guard table's chains. ``nodes`` has the Node IPs to exempt within the ranges ``pods``."""
-    leaving = [f'{tunnels.match} {unencrypted.leaving} counter drop comment "unencrypted_out"']
-    arriving = [f'{tunnels.match} {unencrypted.arriving} counter drop comment "unencrypted_in"']
+    leaving = [f"{tunnels.match} {unencrypted.leaving} {drop(DropReason.UNENCRYPTED, 'unencrypted_out')}"]
+    arriving = [f"{tunnels.match} {unencrypted.arriving} {drop(DropReason.UNENCRYPTED, 'unencrypted_in')}"]
     # Cover all tunnel types: during a change of tunnelType, peers still send the old type.
     ports = ", ".join(map(str, sorted({*TUNNEL_PORTS.values(), tunnels.port} - {0})))
     quoting = [
-        f'{error} @th,{protocol},8 {tunnel} oifname != {{ "lo", "{gateway}" }} drop'
+        f'{error} @th,{protocol},8 {tunnel} oifname != {{ "lo", "{gateway}" }} {drop(DropReason.UNENCRYPTED)}'
         for error, protocol, port in _ERRORS
         for tunnel in (socket.IPPROTO_GRE, f"{socket.IPPROTO_UDP} @th,{port},16 {{ {ports} }}")
     ]
@@ -104,7 +107,7 @@ def ruleset(
                 leaving.append(f"{family} daddr {{ {spared} }} accept")
             leaving.append(
                 f'{family} daddr {{ {listed} }} oifname != {{ "lo", "{gateway}" }} '
-                'counter drop comment "unknown_node"'
+                + drop(DropReason.UNKNOWN_NODE, "unknown_node")
             )
     return "".join(
         "\n    ".join((f"  chain {chain} {{", f"type filter hook {hook}; policy accept;", *rules)) + "\n  }\n"
@@ -203,7 +206,7 @@ class Guard:
     async def dropped(self) -> dict[str, int]:
         """Return the dropped packet count for each name in ``COUNTERS``. Raises like ``apply``."""
         if counted := await self.table.packets_by_comment():
-            self._counted = counted
+            self._counted = {note_of(comment): packets for comment, packets in counted.items()}
         else:  # the table was deleted without a notification
             self._applied = ""
         return self._total()

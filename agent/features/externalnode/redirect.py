@@ -23,6 +23,7 @@ from agent.features.externalnode.devices import HOST, PAIRS, UPLINK, Device
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import DISCARD_COPY
 
 TABLE = "netdev antrea-external"
 PASSED = 0xA7E0_0001  # the mark of a packet on its way back from the bridge
@@ -85,7 +86,7 @@ def chains(device: Device, bypass: list[BypassRule], userspace: bool) -> str:
     text += _chain("to-wire", "ingress", UPLINK.end, f'meta mark set {PASSED:#x} fwd to "{device.name}"')
     text += _chain("to-sockets", "egress", HOST.port, f"meta mark set {PASSED:#x}")
     if userspace:  # OVS reads copies; drop the originals
-        text += "".join(_chain(f"copied-{pair.kind}", "ingress", pair.port, "drop") for pair in PAIRS)
+        text += "".join(_chain(f"copied-{pair.kind}", "ingress", pair.port, DISCARD_COPY) for pair in PAIRS)
     return text
 
 

@@ -21,7 +21,7 @@ from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, NORMAL, Builder
+from agent.datapath.pipeline.building import HIGH, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.entry import families
@@ -75,7 +75,7 @@ class Counters:
 
     async def remove(self, counters: dict[Way, Counter]) -> None:
         """Delete these counting flows, best effort. The next ``read`` finds any that remain."""
-        head, pace = self._build.flow(t.COUNTERS, NORMAL).key, Pace()
+        head, pace = self._build.key(t.COUNTERS, NORMAL), Pace()
         delete = functools.partial(messages.flow_mod, command=messages.FlowCommand.DELETE_STRICT)
         while counters:
             for match in counters.popitem()[1].matches:
@@ -94,7 +94,7 @@ class Counters:
                     "raise flowExporter.maxCountedConnections", self._most,
                 )  # fmt: skip
             self._programmer.set_flows(
-                "counters-full", [self._build.flow(t.COUNTER_LEARNING, HIGH)] if full else []
+                "counters-full", [self._build.flow(t.COUNTER_LEARNING, HIGH, do=(NO_DROP,))] if full else []
             )
             await self._programmer.commit()
 

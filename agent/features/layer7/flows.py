@@ -22,7 +22,7 @@ from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, NORMAL, Builder
+from agent.datapath.pipeline.building import HIGH, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.undo_dnat import REQUEST, TRANSLATED_REQUESTS, undo_dnat
@@ -61,7 +61,7 @@ class Layer7Flows:
         for table in (TABLES[Direction.EGRESS].native, TABLES[Direction.EGRESS].default):
             if table in self._layout:
                 decided = r.PACKET_IN_TABLE.match(self._number(table))
-                yield self._flow(t.OUTPUT, _FIRST, *again, decided)
+                yield self._flow(t.OUTPUT, _FIRST, *again, decided, do=(NO_DROP,))
 
     def rule(self, rule: PolicyRule, conjunction: int, vlan: int) -> Iterator[Flow]:
         if rule.direction is Direction.EGRESS:

@@ -13,7 +13,7 @@ from agent.datapath.openflow.packetins import CONTROLLER_ID, Category, label
 from agent.datapath.pipeline import cookies
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, LOW, MISS, NORMAL
+from agent.datapath.pipeline.building import HIGH, LOW, MISS, NO_DROP, NORMAL
 from agent.datapath.pipeline.client import Flow, FlowProgrammer, Meter
 from agent.datapath.pipeline.namespace_meters import NUMBERS
 from agent.net.model import IPAddress, IPNetwork, PodInterface
@@ -51,7 +51,7 @@ class MulticastFlows:
                 yield flow(self._entry, _ENTRY + 1, *own, do=local, goto=t.MULTICAST_ROUTING)
         to_agent = a.controller(CONTROLLER_ID, bytes((Category.IGMP,)))
         yield flow(t.MULTICAST_ROUTING, HIGH + 1, _IGMP, _FROM_TUNNEL, do=(to_agent,))
-        yield flow(t.MULTICAST_ROUTING, HIGH, _IGMP)
+        yield flow(t.MULTICAST_ROUTING, HIGH, _IGMP, do=(NO_DROP,))
         yield flow(t.MULTICAST_ROUTING, MISS, goto=t.MULTICAST_OUTPUT)
 
     def pod(self, pod: PodInterface) -> Iterator[Flow]:
@@ -59,7 +59,8 @@ class MulticastFlows:
         meter = (a.meter(igmp_meter(pod).number),) if self._node.meters else ()
         to_agent = a.controller(CONTROLLER_ID, label(Category.IGMP, pod.namespace))
         yield flow(t.MULTICAST_ROUTING, HIGH + 1, _IGMP, sender, do=(*meter, to_agent))
-        yield flow(t.MULTICAST_INGRESS_POD_METRIC, HIGH, sender, receiver)  # not counted as inbound
+        # The sender's own copy is not counted as inbound.
+        yield flow(t.MULTICAST_INGRESS_POD_METRIC, HIGH, sender, receiver, do=(NO_DROP,))
         yield from self.counters(pod)
 
     def counters(self, pod: PodInterface) -> tuple[Flow, Flow]:
@@ -77,7 +78,9 @@ class MulticastFlows:
         """Drop a peer's packets that arrive through the network, because the tunnel also delivers them."""
         for source in sources:
             if source.version == 4:
-                yield self._flow(t.MULTICAST_ROUTING, NORMAL + 1, _FROM_GATEWAY, m.nw_src(source))
+                yield self._flow(
+                    t.MULTICAST_ROUTING, NORMAL + 1, _FROM_GATEWAY, m.nw_src(source), do=(NO_DROP,)
+                )
 
     def group(self, group: int, ports: Collection[int], peers: Collection[int]) -> Iterator[Flow]:
         """Copy a group's packets to local ports and peers. Group 0 covers groups without their own flow."""

@@ -23,6 +23,7 @@ from agent.host.gateway import link_index
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import DISCARD_COPY
 from agent.host.transport import transport_devices
 from agent.net.model import NodeConfig, TrafficMode
 from runtime.pace import paced
@@ -168,12 +169,12 @@ def chains(
     if groups:
         joined = "{ " + ", ".join(map(hex, sorted(groups))) + " }"
         output += [
-            f"{message} {igmp.LEAVE} @th,32,32 {joined} drop",
-            f"{record} {igmp.TO_INCLUDE} @th,80,16 0 @th,96,32 {joined} drop",  # without sources
+            f"{message} {igmp.LEAVE} @th,32,32 {joined} {DISCARD_COPY}",
+            f"{record} {igmp.TO_INCLUDE} @th,80,16 0 @th,96,32 {joined} {DISCARD_COPY}",  # without sources
         ]
     if sources:
         pairs = ", ".join(hex(group << 32 | source) for group, source in sorted(sources))
-        output.append(f"{record} {igmp.BLOCK_SOURCES} @th,96,64 {{ {pairs} }} drop")
+        output.append(f"{record} {igmp.BLOCK_SOURCES} @th,96,64 {{ {pairs} }} {DISCARD_COPY}")
     return "".join(
         f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
         for name, lines in (("prerouting", prerouting), ("output", output))

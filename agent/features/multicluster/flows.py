@@ -13,10 +13,11 @@ from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.packetins import CONTROLLER_ID, Category
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, LOW, MISS, NORMAL, Builder
+from agent.datapath.pipeline.building import HIGH, LOW, MISS, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.packet_in_flows import GATEWAY_PROBE_METER
 from agent.features.multicluster.model import Peer, Topology
 from agent.net.model import IPAddress, NodeConfig
+from apis.antrea.drops import DropReason
 from apis.multicluster.identities import UNKNOWN_ID
 
 PROBE_MAC, PROBE_REPLY_MAC = "aa:bb:cc:dd:ee:f1", "aa:bb:cc:dd:ee:f2"
@@ -73,10 +74,10 @@ class GatewayFlows:
         # The agent injects some packets at the tunnel port; they have no sender.
         received = (self._tunnel, r.REJECTION.match(0), r.OPENING.match(0))
         yield flow(t.CLASSIFIER, HIGH, *received, do=marks, goto=t.TUNNEL_SENDER)
-        yield flow(t.TUNNEL_SENDER, MISS)
+        yield self._build.drop(DropReason.UNKNOWN_SENDER, t.TUNNEL_SENDER, MISS)
         yield flow(t.FROM_NODE, MISS, do=(self._to_conntrack,))
-        yield flow(t.FROM_NODE, LOW, _TO_CLUSTER)
-        yield flow(t.FROM_NODE, LOW, m.dl_dst(PROBE_MAC))
+        yield self._build.drop(DropReason.UNREACHABLE_CLUSTER, t.FROM_NODE, LOW, _TO_CLUSTER)
+        yield flow(t.FROM_NODE, LOW, m.dl_dst(PROBE_MAC), do=(NO_DROP,))
         yield flow(t.FROM_NODE, LOW, m.dl_dst(PROBE_REPLY_MAC), do=self._to_agent)
         yield flow(
             t.L2_FORWARDING_CALC, NORMAL, _TO_CLUSTER, _TO_TUNNEL,
@@ -92,7 +93,9 @@ class GatewayFlows:
     def guard(self, ranges: Sequence[IPv4Network]) -> Iterator[Flow]:
         """Yield drop flows that rank below a peer's routes, and above those of Egress and the uplink."""
         for network in ranges:
-            yield self._flow(t.L3_FORWARDING, NORMAL - 1, m.nw_dst(network))
+            yield self._build.drop(
+                DropReason.UNREACHABLE_CLUSTER, t.L3_FORWARDING, NORMAL - 1, m.nw_dst(network)
+            )
 
     def peer(self, topology: Topology, peer: Peer) -> Iterator[Flow]:
         """Yield the routes to a peer and, on a gateway, the flows that accept its packets."""
@@ -140,7 +143,7 @@ class GatewayFlows:
         yield self.probe_responder(ITSELF, answer=True)
         yield flow(t.FROM_PEER, NORMAL, _IP, direct, _TO_TUNNEL, do=self._forward)
         yield flow(t.FROM_PEER, NORMAL, direct, r.TO_LOCAL_POD.match(1), do=(self._to_conntrack,))
-        yield flow(t.FROM_PEER, MISS)
+        yield self._build.drop(DropReason.NO_DESTINATION, t.FROM_PEER, MISS)
         # OVS does not output to the input port. Hiding it keeps other features' Output flows effective.
         again = (a.set_field(f.IN_PORT_16, a.LOCAL & 0xFFFF), self._resubmit(t.OUTPUT))
         transit = (self._tunnel, r.CROSS_CLUSTER.match(1), r.OUTPUT.match(r.TO_PORT))
@@ -196,4 +199,4 @@ class GatewayFlows:
     def probe_responder(self, subject: IPv4Address, *, answer: bool) -> Flow:
         """Return the flow for local Nodes' probes about this gateway, or about a peer's first gateway."""
         match = (m.dl_dst(PROBE_MAC), m.nw_dst(subject))
-        return self._flow(t.FROM_NODE, NORMAL, *match, do=_REFLECT if answer else ())
+        return self._flow(t.FROM_NODE, NORMAL, *match, do=_REFLECT if answer else (NO_DROP,))

@@ -18,6 +18,8 @@ from agent.features.multicluster.owners import KeyedFlows
 from agent.features.multicluster.wireguard import DEVICE
 from agent.host.hostwatch import HostSubscription
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import drop
+from apis.antrea.drops import DropReason
 from runtime.pace import paced
 from runtime.workqueue import ReconcileLoop
 
@@ -77,7 +79,7 @@ def chains(topology: Topology, encrypted: bool, gateway: str, api_ports: Iterabl
         f"ip daddr != {{ {dropped} }} accept",
         *([f"ip daddr {{ {gateways} }} accept"] if gateways else ()),
         f"tcp dport {{ {', '.join(map(str, sorted(api_ports)))} }} accept",
-        f'oifname != {{ "lo", "{gateway}", "{DEVICE}" }} counter drop',
+        f'oifname != {{ "lo", "{gateway}", "{DEVICE}" }} {drop(DropReason.UNREACHABLE_CLUSTER)}',
     )
     return "\n    ".join(("  chain leaving {", *lines)) + "\n  }\n"
 

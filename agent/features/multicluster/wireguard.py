@@ -19,9 +19,11 @@ from agent.host import wireguard
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import Table
+from agent.host.nft_drops import drop
 from agent.net.model import NodeConfig
 from agent.net.mtu import wireguard_mtu
 from agent.net.wellknown import TUNNEL_PORTS
+from apis.antrea.drops import DropReason
 from apis.multicluster.tunnels import TUNNEL_RANGE, tunnel_address
 
 DEVICE = "antrea-mc-wg0"
@@ -67,7 +69,8 @@ class GatewayEncryption:
         await self._table.replace(
             "".join(
                 f"  chain {hook} {{\n    type filter hook {hook} priority 300; policy accept;\n"
-                f'    ip {address} {{ {addresses} }} {self._tunnel} {device} != "{DEVICE}" drop\n  }}\n'
+                f'    ip {address} {{ {addresses} }} {self._tunnel} {device} != "{DEVICE}" '
+                f"{drop(DropReason.UNENCRYPTED)}\n  }}\n"
                 for hook, address, device in (
                     ("postrouting", "daddr", "oifname"),
                     ("input", "saddr", "iifname"),

@@ -15,6 +15,7 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import IPNetwork
+from apis.antrea.drops import DropReason
 from runtime.workqueue import WorkQueue
 
 HOLD = 30.0  # seconds
@@ -30,7 +31,7 @@ class ReleasedPodCIDRs:
     def hold(self, cidrs: Collection[IPNetwork]) -> None:
         """Declare the flows. They are committed together with the removal of the Node's own."""
         for cidr in cidrs:
-            flow = self._build.flow(t.L3_FORWARDING, _PRIORITY, m.nw_dst(cidr))
+            flow = self._build.drop(DropReason.UNKNOWN_NODE, t.L3_FORWARDING, _PRIORITY, m.nw_dst(cidr))
             self._programmer.set_flows(f"released/{cidr}", [flow])
             self.expiry.discard(cidr)
             self.expiry.add_after(cidr, HOLD)

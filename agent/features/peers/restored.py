@@ -14,13 +14,16 @@ from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH
 from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.cookies import Category
+from apis.antrea.drops import DropReason
 
 _OWNER = "restored-service-connections"
 
 
 def pause(programmer: FlowProgrammer) -> None:
     requests = (m.ct_state("-rpl+trk"), r.SERVICE_MARK.match(1), r.PKT_DESTINATION.match(r.TO_GATEWAY))
-    drop = programmer.builder(Category.DEFAULT).flow(t.L2_FORWARDING_CALC, HIGH, *requests)
+    drop = programmer.builder(Category.DEFAULT).drop(
+        DropReason.UNKNOWN_NODE, t.L2_FORWARDING_CALC, HIGH, *requests
+    )
     programmer.set_flows(_OWNER, [drop])
 
 

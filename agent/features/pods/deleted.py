@@ -22,6 +22,7 @@ from agent.datapath.pipeline.building import HIGH
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import PodInterface
+from apis.antrea.drops import DropReason
 from apis.controlplane.holds import Checkpoint, EndedPod
 from apis.kubernetes.core import PodStatus
 from apis.kubernetes.meta import IdentityMeta
@@ -91,10 +92,10 @@ class DeletedPods:
             self._channel.acknowledger.trigger()
 
     def _deny(self, pod: PodInterface) -> None:
-        flow, new = self._programmer.builder(Category.POD_CONNECTIVITY).flow, m.ct_state("-est-rel")
+        drop, new = self._programmer.builder(Category.POD_CONNECTIVITY).drop, m.ct_state("-est-rel")
         drops = [
-            flow(t.L3_FORWARDING, _PRIORITY, new, m.in_port(pod.ofport)),
-            flow(t.L2_FORWARDING_CALC, _PRIORITY, new, m.dl_dst(pod.mac)),
+            drop(DropReason.POD_DELETED, t.L3_FORWARDING, _PRIORITY, new, m.in_port(pod.ofport)),
+            drop(DropReason.POD_DELETED, t.L2_FORWARDING_CALC, _PRIORITY, new, m.dl_dst(pod.mac)),
         ]
         self._programmer.set_flows(f"deleted-pod/{pod.name}", drops)
         self._channel.acknowledger.trigger()

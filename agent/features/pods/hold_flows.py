@@ -19,6 +19,7 @@ from agent.datapath.pipeline.clauses import fragment_matches, service_matches
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.tables import Feature
 from agent.net.model import Direction, ServicePort
+from apis.antrea.drops import DropReason
 from apis.controlplane.holds import Hold
 
 _NEW = m.ct_state("+new+trk")
@@ -29,7 +30,8 @@ def hold_flows(build: Builder, ips: Iterable[str], holds: Iterable[Hold]) -> Ite
     table, priority = TABLES[Direction.EGRESS].entry(build.layout)
     metric = TABLES[Direction.EGRESS].metric
     deny = (r.DENIED_CONJUNCTION.load(r.BY_HOLD), r.DENIED.load(1))
-    yield build.flow(metric, NORMAL + 1, r.DENIED.match(1), r.DENIED_CONJUNCTION.match(r.BY_HOLD))
+    held = (r.DENIED.match(1), r.DENIED_CONJUNCTION.match(r.BY_HOLD))
+    yield build.drop(DropReason.HOLD, metric, NORMAL + 1, *held)
     own = {ip.version: ip for ip in map(ip_address, ips)}
     userspace = Feature.STATELESS_SCTP in build.layout.features
     for hold in holds:

@@ -19,9 +19,11 @@ from pathlib import Path
 
 from agent.host.localsources import local_senders
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import drop
 from agent.net.model import NodeConfig
 from agent.net.tunnels import source_nat
 from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
+from apis.antrea.drops import DropReason
 
 TABLE = "inet antrea-proxy"
 BEFORE_KUBE_PROXY = -101  # dstnat - 1, which nft understands for one of the two hooks only
@@ -112,7 +114,8 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         "nat-postrouting-proxy-all": ["type nat hook postrouting priority srcnat; policy accept;"],
     }
     before, leaving, to_host, from_host, after = chains.values()
-    before += [f"iifname {gateway} ip {which} 127.0.0.0/8 drop" for which in ("saddr", "daddr")]
+    spoofed = drop(DropReason.SPOOFED_SOURCE)
+    before += [f"iifname {gateway} ip {which} 127.0.0.0/8 {spoofed}" for which in ("saddr", "daddr")]
     for own in node.gateway_ips:
         family, version = ("ip", 4) if own.version == 4 else ("ip6", 6)
         for kind in _TYPES:

@@ -30,6 +30,7 @@ from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.packet_in_flows import REJECT_NO_ENDPOINT
 from agent.datapath.pipeline.tables import Stage
 from agent.net.model import IPAddress, NodeConfig
+from apis.antrea.drops import DropReason
 
 # The SNAT IP of traffic that hairpins through the gateway.
 VIRTUAL_SOURCE = {
@@ -93,7 +94,8 @@ class ServiceNAT:
 
     def _no_endpoint_flows(self) -> Iterator[Flow]:
         flow = self._build.flow
-        yield flow(t.ENDPOINT_DNAT, NORMAL, r.NO_ENDPOINT.match(1), do=(REJECT_NO_ENDPOINT,))
+        reject = (self._build.count_drop(DropReason.NO_ENDPOINT), REJECT_NO_ENDPOINT)
+        yield flow(t.ENDPOINT_DNAT, NORMAL, r.NO_ENDPOINT.match(1), do=reject)
         # The session affinity endpoint is gone: select another.
         again = (r.ENDPOINT_STATE.load(r.TO_SELECT), a.resubmit(self._number(t.SERVICE_LB)))
         yield flow(t.ENDPOINT_DNAT, LOW, r.ENDPOINT_STATE.match(r.SELECTED), do=again)
@@ -169,7 +171,9 @@ class ServiceNAT:
             one_sided = (m.ip(4), m.ct_state("-new+est-rpl+trk"), r.SERVICE_MARK.match(0))
             yield flow(t.CONNTRACK_STATE, HIGH, *one_sided, r.FROM_EXTERNAL.match(1), goto=Stage.PRE_ROUTING)
         yield flow(t.CONNTRACK_STATE, HIGH, invalid, r.FROM_EXTERNAL.match(1), goto=Stage.PRE_ROUTING)
-        yield flow(t.DSR_SERVICE_MARK, LOW, invalid, r.DIRECT_RETURN.match(0))
+        yield self._build.drop(
+            DropReason.INVALID_STATE, t.DSR_SERVICE_MARK, LOW, invalid, r.DIRECT_RETURN.match(0)
+        )
         following = self._number(self._build.next(t.ENDPOINT_DNAT))
         for version in self._families:
             commit = a.ct(r.ZONE[version], table=following, commit=True)

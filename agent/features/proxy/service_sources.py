@@ -17,6 +17,7 @@ from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, NORMAL, Builder
 from agent.features.proxy.model import Frontend
 from agent.net.model import IPAddress, IPNetwork, NodeConfig
+from apis.antrea.drops import DropReason
 
 BETWEEN = (HIGH + NORMAL) // 2
 
@@ -29,7 +30,7 @@ def source_range_flows(
         return
     version = frontend.ip.version
     there = (m.nw_dst(frontend.ip), m.tp_dst(protocol, frontend.port, version=version))
-    yield build.flow(t.PRE_ROUTING_CLASSIFIER, BETWEEN, *there)
+    yield build.drop(DropReason.SOURCE_RANGE, t.PRE_ROUTING_CLASSIFIER, BETWEEN, *there)
     for source in _sources(node, frontend.sources):
         yield build.flow(t.PRE_ROUTING_CLASSIFIER, HIGH, *there, m.nw_src(source), do=look_up)
 

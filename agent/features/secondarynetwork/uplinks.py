@@ -17,7 +17,9 @@ from pyroute2 import IPRoute
 from agent.host import veth
 from agent.host.gateway import link_index
 from agent.host.hostrules import HOST_ENDS
+from agent.host.nft_drops import DISCARD_COPY, drop
 from agent.host.offload import disable_checksum_offload
+from apis.antrea.drops import DropReason
 
 _IFF_UP, _IFF_PROMISC = 0x1, 0x100
 _RELAY_PORT = re.compile(r"antrea-u([0-9a-f]+)")
@@ -85,7 +87,7 @@ def chains(uplinks: Iterable[Uplink], pod_macs: Collection[str], userspace: bool
     text = ""
     for uplink in uplinks:
         if userspace:  # OVS reads copies; the host must not route the originals
-            text += _chain(f"port-{uplink.ifindex}", uplink.port, "drop")
+            text += _chain(f"port-{uplink.ifindex}", uplink.port, DISCARD_COPY)
         if uplink.relay and pod_macs:
             text += _chain(
                 f"from-wire-{uplink.ifindex}",
@@ -95,7 +97,9 @@ def chains(uplinks: Iterable[Uplink], pod_macs: Collection[str], userspace: bool
                 f'meta pkttype {{ broadcast, multicast }} dup to "{uplink.relay}"',
             )
             to_wire = f'ether saddr != {uplink.mac} fwd to "{uplink.name}"'
-            text += _chain(f"to-wire-{uplink.ifindex}", uplink.relay, to_wire, "drop")
+            text += _chain(
+                f"to-wire-{uplink.ifindex}", uplink.relay, to_wire, drop(DropReason.SPOOFED_SOURCE)
+            )
     return text
 
 

@@ -1,7 +1,7 @@
 """Flows that copy traced packets to the agent (Antrea v2.7, feature Traceflow).
 
     injected ─────────────────────▶ carries the tag ─┬▶ its Service has no endpoint ▶ agent
-    live: the first of a connection ▶ gets the tag ──┤▶ a rule drops it ────────────▶ agent
+    live: the first of a connection ▶ gets the tag ──┤▶ a rule or flow drops it ────▶ agent
                                                      │▶ no Kubernetes rule allows it ▶ agent, and continues
                                                      └▶ leaves by a port ───────────▶ agent
                                                             │ tunnel: keeps the tag for the next Node
@@ -25,7 +25,7 @@ from agent.datapath.openflow.packetins import CONTROLLER_ID, Category
 from agent.datapath.pipeline import cookies, tunnel_guard
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, LOW, MISS, NORMAL, Builder
+from agent.datapath.pipeline.building import HIGH, LOW, MISS, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.packet_in_flows import REJECT_NO_ENDPOINT, STORE_DENIED, TRACEFLOW_METER
 from agent.datapath.pipeline.policy_tables import TABLES
@@ -33,9 +33,17 @@ from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.tables import Stage
 from agent.features.traceflow.model import LiveTrafficFilter, Trace, TracedPacket
 from agent.net.model import NodeConfig, TrafficMode
+from apis.antrea.drops import DropReason
 from apis.antrea.traceflows import TAGS
 
 _RESERVED = "traceflow/reserved"
+# The drops that the table Dropped reports. The other reasons have their own flows here, or can apply before
+# SpoofGuard has cleared a tag that a Pod has set.
+_REPORTED = (
+    DropReason.POLICIES_UNKNOWN, DropReason.POD_DELETED, DropReason.SOURCE_RANGE, DropReason.STRICT_EGRESS,
+    DropReason.EGRESS_NOT_READY, DropReason.INVALID_STATE, DropReason.TTL_EXPIRED, DropReason.NO_DESTINATION,
+    DropReason.UNKNOWN_NODE, DropReason.UNREACHABLE_CLUSTER, DropReason.TRAFFIC_CONTROL,
+)  # fmt: skip
 
 
 class TraceflowFlows:
@@ -95,6 +103,9 @@ class TraceFlows:
                 if self._node.flow_export:
                     yield from self._not_exported(version, *tagged)
             yield from self._denied(*tagged)
+            for reason in _REPORTED:
+                dropped = r.DROP_REASON.match(reason.code)
+                yield self._build.flow(t.DROPPED, HIGH, *tagged, dropped, do=(self._copy,))
             if self._node.egress:
                 no_address = r.EGRESS_STEP.match(r.TO_DROP)
                 yield self._build.flow(t.EGRESS_MARK, NORMAL + 3, *tagged, no_address, do=(self._copy,))
@@ -121,7 +132,7 @@ class TraceFlows:
         echo replies, which copy the tag.
         """
         yield self._build.flow(t.CONNTRACK_STATE, LOW + 1, *tagged, goto=Stage.PRE_ROUTING)
-        yield self._build.flow(t.CONNTRACK_STATE, LOW + 2, *tagged, m.ct_state("+rpl+trk"))
+        yield self._build.flow(t.CONNTRACK_STATE, LOW + 2, *tagged, m.ct_state("+rpl+trk"), do=(NO_DROP,))
 
     def _not_exported(self, version: int, *tagged: bytes) -> Iterator[Flow]:
         """Return flows that keep injected packets out of flow export by overriding its flows."""

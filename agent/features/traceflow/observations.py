@@ -19,6 +19,7 @@ from agent.features.traceflow.near_matches import Refused
 from agent.net.model import Action as RuleAction
 from agent.net.model import Address, Direction, IPAddress, NodeConfig, OFPort
 from agent.net.packet import Packet, address
+from apis.antrea.drops import BY_CODE
 from apis.antrea.traceflows import (
     HOLD,
     TO_OTHER_CLUSTER,
@@ -58,7 +59,7 @@ class Observer:
     ) -> None:
         self.port_fault = port_fault
         self._node = node
-        self._tables = dict(enumerate(layout.tables))
+        self._tables = dict(enumerate(layout.tables)) | {layout.number(t.DROPPED): t.DROPPED}
         self._interfaces = interfaces
         self._policies = policies
         self._is_pod = is_pod
@@ -118,6 +119,9 @@ class Observer:
 
     def _denied(self, table: t.Table, packet: Packet, registers: list[int]) -> Observation | None:
         """Return the observation for a dropped or rejected packet, or None if it continues."""
+        if table is t.DROPPED:
+            reason = BY_CODE[r.DROP_REASON.read(registers)]
+            return Observation(Component.FORWARDING, reason.value, Action.DROPPED)
         if table is t.ENDPOINT_DNAT:  # no endpoint
             return Observation(Component.LB, table.name, Action.REJECTED)
         if table is t.EGRESS_MARK:

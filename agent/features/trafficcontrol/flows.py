@@ -17,11 +17,12 @@ from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.building import HIGH, LOW, NORMAL, Builder
+from agent.datapath.pipeline.building import HIGH, LOW, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.undo_dnat import PORT_TRANSLATED, undo_dnat
 from agent.features.trafficcontrol.state import Binding
 from agent.net.model import Direction, IPAddress, NodeConfig, PodInterface
+from apis.antrea.drops import DropReason
 
 _EGRESS = HIGH + 20  # in EgressMetric: below layer 7 rules, above the rules' counters
 _EXEMPT = _EGRESS + 5
@@ -40,6 +41,7 @@ class TrafficControlFlows:
 
     def __init__(self, build: Builder, node: NodeConfig, secret: bytes) -> None:
         self._flow = build.flow
+        self._drop = build.drop
         self._layout = build.layout
         self._gateway_mac = node.gateway_mac
         self._userspace = node.userspace_datapath
@@ -56,9 +58,8 @@ class TrafficControlFlows:
         egress = TABLES[Direction.EGRESS]
         for table in (egress.native, egress.kubernetes, egress.default):
             if table in self._layout:
-                yield self._flow(
-                    t.OUTPUT, _EGRESS, *again, r.PACKET_IN_TABLE.match(self._layout.number(table))
-                )
+                decided = r.PACKET_IN_TABLE.match(self._layout.number(table))
+                yield self._flow(t.OUTPUT, _EGRESS, *again, decided, do=(NO_DROP,))
 
     def pod(self, pod: PodInterface, binding: Binding, ofports: Sequence[int]) -> Iterator[Flow]:
         """Yield a Pod's flows. ``ofports`` has the target and any return port, unless one is missing."""
@@ -68,11 +69,11 @@ class TrafficControlFlows:
                 yield from self._mirror(pod, ofports[0], ingress, egress)
         elif ofports:
             yield from self._redirect(pod, ofports[0], ofports[1], ingress, egress)
-        else:  # drop
+        else:
             if ingress:
-                yield self._flow(t.TRAFFIC_CONTROL, NORMAL, _to(pod))
+                yield self._drop(DropReason.TRAFFIC_CONTROL, t.TRAFFIC_CONTROL, NORMAL, _to(pod))
             if egress:
-                yield self._flow(t.EGRESS_METRIC, _EGRESS, _from(pod))
+                yield self._drop(DropReason.TRAFFIC_CONTROL, t.EGRESS_METRIC, _EGRESS, _from(pod))
 
     def _mirror(self, pod: PodInterface, target: int, ingress: bool, egress: bool) -> Iterator[Flow]:
         copy = a.output(target)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from apis.antrea.drops import BY_WORD
 from apis.antrea.traceflows import (
     DENIED,
     ENDS,
@@ -83,6 +84,8 @@ def _denial_cause(step: Observation, destination: End) -> str:
             "by a hold: the Pod on this Node is new, and another Node has not confirmed its address. "
             "`antctl status` names that Node"
         )
+    if step.component == Component.FORWARDING and (reason := BY_WORD.get(step.component_info)):
+        return f"with the reason {reason}. {reason.description.removesuffix('.')}"
     direction = "ingress" if step.component_info.startswith("Ingress") else "egress"
     if not step.network_policy:
         return f"by an {direction} rule of a policy that has gone meanwhile"

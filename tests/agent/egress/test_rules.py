@@ -32,6 +32,8 @@ ELSEWHERE = [
     LocalIP(ipaddress.ip_address("2001:db8:1::9"), 3, Subnet(ipaddress.ip_address("2001:db8:1::1"), 64)),
 ]
 
+DROP = 'counter drop comment "dropped: EgressNotReady"'
+
 
 def source_nat(fully_random: bool = False) -> SourceNAT:
     return SourceNAT(NODE1, MACMark(NODE1), Netlink(), fully_random=fully_random)
@@ -39,7 +41,7 @@ def source_nat(fully_random: bool = False) -> SourceNAT:
 
 def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
     datagrams = "meta l4proto != { tcp, sctp }"
-    outdated = "ct status confirmed ct direction original ct mark set 0xe61000f drop"
+    outdated = f"ct status confirmed ct direction original ct mark set 0xe61000f {DROP}"
     assert source_nat().chains(IPS).splitlines() == [
         "  chain postrouting {",
         "    type nat hook postrouting priority srcnat - 1; policy accept;",
@@ -52,7 +54,7 @@ def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
         "    type filter hook forward priority filter; policy accept;",
         '    iifname != "antrea-gw0" accept',
         '    oifname "antrea-gw0" accept',
-        "    meta mark and 0xff != { 0x0, 0x1, 0x11 } drop",
+        f"    meta mark and 0xff != {{ 0x0, 0x1, 0x11 }} {DROP}",
         f"    meta mark and 0xff == 0x1 {datagrams} ct reply ip daddr != 192.0.2.100 {outdated}",
         f"    meta mark and 0xff != {{ 0, 0x1 }} ct reply ip daddr 192.0.2.100 {outdated}",
         f"    meta mark and 0xff == 0x11 {datagrams} ct reply ip6 daddr != 2001:db8::100 {outdated}",
@@ -63,8 +65,8 @@ def test_each_mark_gets_its_address_and_others_are_dropped() -> None:
 
 def test_addresses_of_other_subnets_leave_by_these_only() -> None:
     assert source_nat().chains(ELSEWHERE).splitlines()[-3:] == [
-        "    meta mark and 0xff == 0x2 rt ip nexthop != 203.0.113.0/24 drop",
-        "    meta mark and 0xff == 0x3 rt ip6 nexthop != 2001:db8:1::/64 drop",
+        f"    meta mark and 0xff == 0x2 rt ip nexthop != 203.0.113.0/24 {DROP}",
+        f"    meta mark and 0xff == 0x3 rt ip6 nexthop != 2001:db8:1::/64 {DROP}",
         "  }",
     ]
 

@@ -42,16 +42,19 @@ def test_rules_stand_in_their_order_behind_what_always_passes() -> None:
     found = ruleset(rules, ["udp dport 6081"])
     assert found.chains.splitlines() == [
         "  chain refuse {",
-        "    meta l4proto tcp reject with tcp reset",
-        "    reject",
+        '    meta l4proto tcp counter reject with tcp reset comment "dropped: PolicyReject"',
+        '    counter reject comment "dropped: PolicyReject"',
+        "  }",
+        "  chain deny {",
+        '    counter drop comment "dropped: PolicyDrop"',
         "  }",
         "  chain rule-2 {",
         "    tcp dport 80-90 counter jump refuse",
         "    udp sport 1-9 udp dport 53 counter jump refuse",
         "  }",
         "  chain rule-3 {",
-        "    icmp type 8 counter drop",
-        "    icmpv6 type 8 counter drop",
+        "    icmp type 8 counter jump deny",
+        "    icmpv6 type 8 counter jump deny",
         "  }",
         "  chain ingress {",
         "    type filter hook input priority filter; policy accept;",
@@ -72,7 +75,7 @@ def test_rules_stand_in_their_order_behind_what_always_passes() -> None:
         '    oifname "lo" accept',
         f"    icmpv6 type {{ {NEIGHBORS} }} accept",
         "    udp dport 6081 accept",
-        f"    ip daddr @rule-1-4 meta l4proto sctp counter drop {comment % 'out'}",
+        f"    ip daddr @rule-1-4 meta l4proto sctp counter jump deny {comment % 'out'}",
         "  }",
     ]
     assert found.sets == {

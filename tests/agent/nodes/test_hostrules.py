@@ -73,7 +73,8 @@ def test_nobody_else_gives_an_address_to_packets_of_an_egress(no_snat: bool) -> 
     lines = ruleset(replace(CONFIG, egress=True, no_snat=no_snat), PEERS).splitlines()
     start = lines.index("  chain postrouting {")
     assert lines[start + 2] == (
-        '    ip saddr { 10.77.1.0/24, 10.77.2.0/24 } oifname != "antrea-gw0" meta mark and 0xff != 0 drop'
+        '    ip saddr { 10.77.1.0/24, 10.77.2.0/24 } oifname != "antrea-gw0" meta mark and 0xff != 0 '
+        'counter drop comment "dropped: EgressNotReady"'
     )
 
 
@@ -119,7 +120,7 @@ def test_every_kind_of_tunnel_is_kept_from_pods_and_from_nat(kind, port, dropped
     with Namespace(unique("aocn")) as namespace:
         namespace.run("nft", ruleset(config, PEERS))
         listed = namespace.run("nft", "list", "ruleset")
-    assert listed.count(f"{dropped} ct state invalid,new drop") == 2
+    assert listed.count(f"{dropped} ct state invalid,new counter packets 0 bytes 0 drop") == 2
     assert re.findall(r"masquerade to :(\S+)", listed) == translated
     assert "drop" not in ruleset(replace(config, tunnel_packets_from_pods=True), PEERS)
 

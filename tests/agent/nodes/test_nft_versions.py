@@ -26,6 +26,7 @@ from agent.features.secondarynetwork import uplinks
 from agent.host import hostrules
 from agent.host.mac_mark import MACMark
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import read_counters
 from agent.host.nft_netlink import list_tables
 from agent.net.model import Action, ServicePort
 from tests.agent.egress.test_rules import ELSEWHERE, IPS
@@ -88,7 +89,9 @@ async def write_and_read_tables(host):
 
     await guard.guard_new_tunnels("ipsec", NODE.tunnels, "gw")
     await guard.confine_pods("gw")
-    assert await Table(guard.TABLE).packets_by_comment() == {"unencrypted_out": 0, "unencrypted_in": 0}
+    counted = await Table(guard.TABLE).packets_by_comment()
+    assert [counted[f"dropped: Unencrypted, unencrypted_{way}"] for way in ("out", "in")] == [0, 0]
+    assert {rule.reason for rule in read_counters(guard.TABLE)} == {"Unencrypted", "UnknownNode"}
 
     table, changed = (
         Table("inet antrea-policies"),

@@ -9,7 +9,9 @@ from pathlib import Path
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress.flows import EgressFlows
 from agent.features.egress.model import Bandwidth, LocalIP, PodEgress
+from apis.antrea.drops import DropReason
 from tests.agent.pipeline.nodes import CLI0, NODE1, WEB0, ip
+from tests.support.drops import dropping
 
 NODE = replace(NODE1, egress=True, traffic_shaping=True)
 A, B = ip("192.0.2.100"), ip("192.0.2.101")
@@ -26,7 +28,7 @@ def test_who_is_held_back_leaves_as_soon_as_it_is_known_how(tmp_path: Path) -> N
     [held] = text(programmer, "egress/held").splitlines()
     assert "table=EgressMark" in held
     assert f"in_port={WEB0.ofport}" in held
-    assert held.endswith("actions=drop")
+    assert held.endswith(dropping(DropReason.EGRESS_NOT_READY))
     egress.apply([], [])
     assert programmer.flows("egress/held") == ()
 

@@ -17,7 +17,9 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.rule_flows import BLOCK, RuleFlows
 from agent.datapath.pipeline.tables import ANTREA_POLICY_INGRESS_RULE, Layout
 from agent.net.model import Action, Direction, NodeConfig, PolicyRule, ServicePort
+from apis.antrea.drops import DropReason
 from tests.agent.pipeline.nodes import DUAL, IPV6, NODE1, ip, rule
+from tests.support.drops import dropping
 
 IN, OUT = Direction.INGRESS, Direction.EGRESS
 
@@ -63,7 +65,7 @@ def test_addresses_of_a_family_that_the_node_does_not_use_match_nothing() -> Non
 
 def test_isolation_alone() -> None:
     assert lines(NODE1, rule("r", OUT, isolated=["10.77.1.3", "fd00::3"], action=None), None) == [
-        "EgressDefaultRule, priority=200,ip,nw_src=10.77.1.3 actions=drop"
+        f"EgressDefaultRule, priority=200,ip,nw_src=10.77.1.3 {dropping(DropReason.POLICY_ISOLATION)}"
     ]
 
 
@@ -71,7 +73,8 @@ def test_what_is_logged_goes_to_the_agent_as_well() -> None:
     """An allowed packet goes on behind the tables; a copy of it takes the way to the agent."""
     found = lines(NODE1, rule("r", IN, ["10.0.0.1"], [7], isolated=[7], enable_logging=True), 5)
     assert [line for line in found if "goto_table:Output" in line] == [
-        "IngressDefaultRule, priority=200,reg1=0x7 actions=set_field:0x800/0x1800->reg0,"
+        f"IngressDefaultRule, priority=200,reg1=0x7 {dropping(DropReason.POLICY_ISOLATION)},"
+        "set_field:0x800/0x1800->reg0,"
         "set_field:0x400000/0x600000->reg0,set_field:0x2000000/0xfe000000->reg0,set_field:0x12/0xff->reg2,"
         "goto_table:Output",
         "IngressRule, priority=190,conj_id=5,ip actions=set_field:0x5->reg6,"
@@ -212,7 +215,9 @@ def test_without_the_feature_gate_a_substitute_drops_before_kubernetes_policies_
     names = declared.programmer.layout.names
     flows = "\n".join(flow.format(names) for flow in declared.programmer.flows("rule/r/closed"))
     assert "IngressRule, priority=205,tcp,tp_dst=80 actions=conjunction" in flows
-    assert "IngressMetric, priority=200,reg0=0x400/0x400,reg3=0x2 actions=drop" in flows
+    assert (
+        f"IngressMetric, priority=200,reg0=0x400/0x400,reg3=0x2 {dropping(DropReason.POLICY_DROP)}" in flows
+    )
 
 
 def test_a_rule_that_fails_while_it_moves_leaves_no_flows_at_its_old_priority(tmp_path: Path) -> None:

@@ -42,6 +42,7 @@ from agent.net.model import (
     ServicePort,
 )
 from tests.agent.pipeline.nodes import CLI0, CLI1, NODE1, NODE2, OTH1, WEB0, ip, network, peer, rule
+from tests.support.drops import without_reason
 
 RECORDINGS = Path(__file__).parents[2] / "data/flows"
 ROUND = 2  # of the recorded agents
@@ -245,6 +246,9 @@ UNCONFIRMED = re.compile(r"ct_mark=0/0x[12]?f,")
 # Upstream does not translate colliding source ports (``Builder.commit``).
 PORT_TRANSLATION = ",nat(src)"
 
+# These flows only count packets that upstream drops too: in the table Dropped, in dec_ttl, or in Output.
+ONLY_COUNTING = re.compile(r"table=250,|table=L3DecTTL, priority=201,|table=Output, priority=1,")
+
 # A table that exists only without AntreaProxy.
 DNAT = " cookie=0x2000000000000, table=DNAT, priority=0 actions=goto_table:AntreaPolicyEgressRule"
 
@@ -301,6 +305,7 @@ def ours(name: str, which: str, features: dict[str, bool]) -> set[str]:
     ports = {pod.ofport: pod.name for pod in pods} | {32769: "antrea-gw0", 32768: "antrea-tun0"}
     found = [desired.flow(key) for key in list(desired.keys())]
     lines = {flow.format(layout.names, ports) for flow in found if flow is not None}
+    lines = {without_reason(line) for line in lines if not ONLY_COUNTING.search(line)}
     return {CARRIED.sub("", line) for line in lines if CARRIERS not in line and not UNCONFIRMED.search(line)}
 
 

@@ -59,7 +59,10 @@ def test_what_is_denied_is_always_shown(trace: Trace, tmp_path: Path) -> None:
 
 def test_a_made_up_packet_is_a_first_one_and_ends_in_front_of_its_pod(tmp_path: Path) -> None:
     found = of(NODE1, Trace(TAG), tmp_path)
-    assert found["ConntrackState"] == ["191 goto_table:DNAT", "192 ct_state=+rpl+trk,ip drop"]
+    assert found["ConntrackState"] == [
+        "191 goto_table:DNAT",
+        "192 ct_state=+rpl+trk,ip set_field:0/0xff00->reg2",
+    ]
     assert found["Output"] == [f"203 {TUNNEL} show,output:NXM_NX_REG1[]", f"202 {OUT} show"]
 
 

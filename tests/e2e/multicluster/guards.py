@@ -9,11 +9,13 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
 from agent.features.multicluster.guard import TABLE
+from apis.antrea.drops import DropReason
 from lab.addressing import API_PORT, OUTSIDE
 from lab.nodes import netns
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import NODES, PORT
+from tests.support.drops import dropping
 from tests.support.waiting import eventually
 
 ETH_P_IP = 0x0800
@@ -92,4 +94,6 @@ class TestGuards:
             await traffic.run_on(lab, "node-1", "ovs-ofctl", "-O", "OpenFlow15", "del-flows", "br-int")
         await expect_host_guard(bed, "node-1")
         assert await leaked(bed, [client.netns, lab.node_netns("node-1")], targets) == set()
-        assert "drop" in await traffic.flows(lab, "node-1", "ip,nw_dst=10.97.0.0/16")
+        assert dropping(DropReason.UNREACHABLE_CLUSTER) in await traffic.flows(
+            lab, "node-1", "ip,nw_dst=10.97.0.0/16"
+        )

@@ -29,6 +29,7 @@ class FlowRecord(msgspec.Struct, frozen=True):
     flags: int
     packets: int
     bytes: int
+    age: float = 0.0  # seconds since the flow was added
 
 
 class FlowUpdate(msgspec.Struct, frozen=True):
@@ -114,16 +115,19 @@ def flow_records(body: bytes) -> list[FlowRecord]:
         at = 24 + matched + -matched % 8
         (length,) = struct.unpack_from("!H", raw, at + 2)
         packets = octets = 0
+        age = 0.0
         offset = at + 4
         while offset + 4 <= at + length:
             number, size = raw[offset + 2] >> 1, raw[offset + 3]
             value = int.from_bytes(raw[offset + 4 : offset + 4 + size], "big")
-            if number == 4:
+            if number == 0:
+                age = (value >> 32) + (value & 0xFFFFFFFF) / 1e9
+            elif number == 4:
                 packets = value
             elif number == 5:
                 octets = value
             offset += 4 + size
-        found.append(FlowRecord(flow, idle, hard, flags, packets, octets))
+        found.append(FlowRecord(flow, idle, hard, flags, packets, octets, age))
     return found
 
 

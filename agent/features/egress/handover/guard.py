@@ -17,12 +17,16 @@ from agent.features.egress.handover.protocol import MOVE_TIMEOUT
 from agent.features.egress.snat import HANDOVER_TABLE
 from agent.host.mac_mark import MASK
 from agent.host.nft import NftError, Table
+from agent.host.nft_drops import drop
 from agent.net.model import IPAddress
+from apis.antrea.drops import DropReason
 from runtime import log
 
 logger = log.get(__name__)
 
 RESET_DELAY = 10  # seconds for the NAT state of a connection with a wrong port to arrive
+_NOT_OPENING = "tcp flags & (syn | ack) != syn"
+_DROP = drop(DropReason.EGRESS_NOT_READY)
 
 
 def failover_chains(ips: Collection[IPAddress], gateway: str, tunnel_port: int) -> str:
@@ -46,19 +50,19 @@ def failover_chains(ips: Collection[IPAddress], gateway: str, tunnel_port: int) 
   chain resets{version} {{
     ct status assured return
     {pod} != @reset{version} add @reset{version} {{ {pod} }} add @delayed{version} {{ {pod} }}
-    {pod} @delayed{version} drop
+    {pod} @delayed{version} {_DROP}
   }}
   chain input{version} {{
     type filter hook input priority filter - 2; policy accept;
-    ct state new,invalid {family} daddr {own} tcp dport != {tunnel_port} tcp flags & (syn | ack) != syn drop
+    ct state new,invalid {family} daddr {own} tcp dport != {tunnel_port} {_NOT_OPENING} {_DROP}
   }}
   chain output{version} {{
     type filter hook output priority filter; policy accept;
-    {icmp} type destination-unreachable {icmp} code port-unreachable {family} saddr {own} drop
+    {icmp} type destination-unreachable {icmp} code port-unreachable {family} saddr {own} {_DROP}
   }}
   chain forward{version} {{
     type filter hook forward priority filter; policy accept;
-    ct state invalid meta l4proto tcp iifname "{gateway}" meta mark and {MASK:#x} != 0 drop
+    ct state invalid meta l4proto tcp iifname "{gateway}" meta mark and {MASK:#x} != 0 {_DROP}
     tcp flags & (rst | ack) == rst ct direction reply ct reply {family} daddr {own} jump resets{version}
   }}
 """
@@ -111,11 +115,11 @@ class ResetGuard:
   chain input{version} {{
     type filter hook input priority filter - 2; policy accept;
     meta l4proto {{ tcp, udp }} th dport {self._tunnel_port} accept
-    {family} daddr @moving{version} meta l4proto {{ tcp, udp }} ct state new,invalid drop
+    {family} daddr @moving{version} meta l4proto {{ tcp, udp }} ct state new,invalid {_DROP}
   }}
   chain postrouting{version} {{
     type filter hook postrouting priority srcnat + 1; policy accept;
-    {family} saddr @moving{version} ct state new tcp flags & syn == 0 drop
+    {family} saddr @moving{version} ct state new tcp flags & syn == 0 {_DROP}
   }}
 """
         return text
