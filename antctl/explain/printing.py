@@ -117,6 +117,8 @@ def mismatches(rules: list[Document]) -> list[str]:
 
 def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
     found = [wrapped(f"{head}: {answer['verdict']}, {answer['reason']}")]
+    if "dropReason" in answer:
+        found.append(f"  drop reason: {answer['dropReason']}")
     if rules := written_rules(answer):
         table = render(HEADER, [_row(rule) for rule in rules], indent=2)
         found += [f"  {line}".rstrip() for line in table.splitlines()]

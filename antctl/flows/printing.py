@@ -15,7 +15,7 @@ from antctl.flows.staged import MarkedFlow
 from apis.flow import csvtext
 from apis.flow.query import KEPT, FlowSum
 from apis.flow.record import Flow
-from apis.flow.words import printable, verdict
+from apis.flow.words import drop_reason, printable, verdict
 
 REMEMBERED = 100_000  # lines
 _LAST_COLUMNS = ("stagedVerdict", "stagedPolicy", "destinationDomainName", "outcome")
@@ -45,7 +45,7 @@ class Printer:
         if self._form == "csv":
             lines = [csvtext.lines(self._values(flow) + _last_values(flow) for flow in flows)]
         elif self._form == "json":
-            lines = [printable(msgspec.json.encode(flow).decode()) + "\n" for flow in flows]
+            lines = [printable(_json(flow)) + "\n" for flow in flows]
         else:
             width = _width()
             lines = [sentences.lines(flow, width) for flow in (flows if self._sums else self._news(flows))]
@@ -61,6 +61,13 @@ class Printer:
                 without_requests = sentences.sentence(msgspec.structs.replace(flow, http_vals=""))
                 self._said.update((line, hash((_connection(flow), without_requests))))
                 yield flow
+
+
+def _json(flow: Flow) -> str:
+    reason = drop_reason(flow)
+    return msgspec.json.encode(
+        msgspec.to_builtins(flow) | {"dropReason": reason} if reason else flow
+    ).decode()
 
 
 def _last_values(flow: Flow) -> tuple[str, ...]:

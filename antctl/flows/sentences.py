@@ -62,9 +62,10 @@ def _phrases(flow: Flow) -> list[str]:
     outcome = words.outcome(flow)
     if outcome and not words.unconfirmed(flow):
         outcome = f"but {outcome}"
-    *details, last = filter(
-        None, [words.verdict(flow), outcome, warning(flow), *amounts(flow), *requests(flow)]
-    )
+    facts = [words.verdict(flow), outcome, warning(flow), *amounts(flow), *requests(flow)]
+    if reason := words.drop_reason(flow):
+        facts.append(f"drop reason: {reason}")
+    *details, last = filter(None, facts)
     said += [*(f"{detail}," for detail in details), last]
     return [part for each in said for part in re.split(" (?=and )", words.printable(each))]
 

@@ -6,6 +6,7 @@ shop/client → shop/web
           │ through the tunnel to 172.31.0.2
   node-2  │ comes in
           ✗ dropped: no ingress rule allows it, and K8sNetworkPolicy:shop/web isolates the Pod
+            drop reason: PolicyIsolation
 
 Succeeded: Dropped on Node node-2 because …
 """
@@ -16,7 +17,7 @@ from typing import Any
 
 from antctl.output.terminal import wrapped
 from antctl.traceflow.ends import end_text
-from antctl.traceflow.steps import steps_of
+from antctl.traceflow.steps import reason_of, steps_of
 from apis.antrea.traceflows import PORT_FAULTS
 
 BEGIN, WAY, ARRIVED, STOPPED = "●", "│", "▼", "✗"
@@ -44,6 +45,8 @@ def drawn(trace: Document) -> str:
                 mark = BEGIN
             lines.append(wrapped(f"  {name:{width}}  {mark} {step_text(step, ends[0])}", width + 6))
             name = ""
+            if dropped := reason_of(step):
+                lines.append(f"  {name:{width}}    drop reason: {dropped}")
     reason = status.get("reason")
     phase = status.get("phase") or "Pending"
     return "\n".join([*lines, "", wrapped(f"{phase}: {reason}", 0) if reason else phase]) + "\n"
@@ -72,6 +75,8 @@ def step_text(step: Document, source: str) -> str:
         return "dropped: Pods may not send tunnel packets"
     if step.get("componentInfo") == "Hold":
         return "dropped by a hold: another Node has not confirmed the new Pod's address"
+    if reason := reason_of(step):
+        return f"dropped: {reason.description}"
     if action == "Received":
         return "comes in"
     if action == "Delivered":

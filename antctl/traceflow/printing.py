@@ -9,7 +9,7 @@ from antctl.errors import CommandError
 from antctl.output import text
 from antctl.traceflow.drawing import drawn
 from antctl.traceflow.ends import end_text
-from antctl.traceflow.steps import steps_of
+from antctl.traceflow.steps import reason_of, steps_of
 
 DRAWING = "drawing"
 STEP = (
@@ -37,6 +37,7 @@ def printed(trace: Document, form: str) -> str:
     if form == DRAWING:
         return drawn(trace)
     spec, status = trace.get("spec", {}), trace.get("status", {})
+    reasons = (reason_of(step) for result in status.get("results") or () for step in steps_of(result))
     found = {
         "name": trace["metadata"]["name"],
         "phase": status.get("phase"),
@@ -45,6 +46,7 @@ def printed(trace: Document, form: str) -> str:
         "destination": end_text(spec.get("destination", {})),
         "results": [_result(result) for result in status.get("results") or ()],
         "capturedPacket": _captured(status.get("capturedPacket") or {}, form),
+        "dropReason": next((reason.value for reason in reasons if reason), None),
     }
     found = {key: value for key, value in found.items() if value}
     return text.to_json(found).rstrip("\n") if form == "json" else text.to_ordered_yaml(found)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from apis.antrea.drops import DropReason
 from apis.flow.outcome import CONNECTING, REFUSED, UNANSWERED, is_denied
-from apis.flow.record import Flow, FlowType, RuleAction
+from apis.flow.record import Flow, FlowType, PolicyType, RuleAction
 
 PROTOCOLS = {1: "ICMP", 2: "IGMP", 6: "TCP", 17: "UDP", 58: "IPv6-ICMP", 132: "SCTP"}
 WITH_PORTS = (6, 17, 132)
@@ -50,6 +51,16 @@ def decisions(flow: Flow) -> list[Decision]:
 
 def denied(flow: Flow) -> bool:
     return is_denied(flow)
+
+
+def drop_reason(flow: Flow) -> DropReason | None:
+    """Return why the flow was denied, if it was. Nodes export only what policies deny."""
+    if (stopping := next((each for each in decisions(flow) if each.stops), None)) is None:
+        return None
+    if stopping.rule_action == RuleAction.REJECT:
+        return DropReason.POLICY_REJECT
+    isolates = stopping.type <= PolicyType.NETWORK_POLICY  # its rules cannot drop
+    return DropReason.POLICY_ISOLATION if isolates else DropReason.POLICY_DROP
 
 
 def unconfirmed(flow: Flow) -> bool:

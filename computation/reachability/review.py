@@ -22,6 +22,8 @@ def verdict(egress: Object, ingress: Object) -> str:
 def described(found: Direction, who: str) -> Object:
     """Return the status fields for one direction. ``who`` names the endpoint in messages."""
     answer: Object = {"verdict": words.VERDICTS[found.allowed], "reason": words.reason(found, who)}
+    if dropped := words.drop_reason(found):
+        answer["dropReason"] = dropped.value
     if found.looks:
         answer["rules"] = [{**_rule(look.rule), "answer": look.answer} for look in found.looks]
     if found.decisive is not None:

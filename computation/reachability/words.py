@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from apis.antrea.drops import DropReason
 from apis.multicluster.identities import UNKNOWN_ID
 from computation.querying import Source
 from computation.reachability.explaining import Direction
@@ -19,6 +20,16 @@ def policy(source: Source) -> str:
 def rule(asked: Rule) -> str:
     """Return the rule's name, or its position in the policy."""
     return asked.name or f"{'ingress' if asked.direction == INGRESS else 'egress'}[{asked.position}]"
+
+
+def drop_reason(found: Direction) -> DropReason | None:
+    if found.allowed is not False:
+        return None
+    if found.decisive is None:
+        return DropReason.POLICY_ISOLATION
+    # A layer 7 Allow rule rejects other protocols.
+    drops = found.decisive.action == "Drop" or UNKNOWN_ID in found.decisive.identities
+    return DropReason.POLICY_DROP if drops else DropReason.POLICY_REJECT
 
 
 def reason(found: Direction, who: str) -> str:

@@ -132,7 +132,8 @@ async def test_sentences(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> Non
         "12:00:00 shop/web → shop/db TCP/5432 via Service shop/db:",
         "    allowed by K8sNetworkPolicy:shop/db, 2.4 kB sent, 300 B back",
         "12:00:00 office/pc → shop/db TCP/80:",
-        "    rejected by AntreaClusterNetworkPolicy:walls rule no-db, 7 packets",
+        "    rejected by AntreaClusterNetworkPolicy:walls rule no-db, 7 packets,",
+        "    drop reason: PolicyReject",
         "12:00:00 shop/web → 192.0.2.9 TCP/80 via Egress out as 192.0.2.40: allowed,",
         "    1.2 kB sent, 300 B back, GET www.example.com/ (301)",
     ]
@@ -168,7 +169,7 @@ async def test_a_networkpolicy_stops_what_is_dropped_at_the_pods_it_isolates(ant
     assert re.findall(r"TCP/(\d)", await antctl("flows --policy db")) == ["1", "4"]
     assert await antctl("--denied flows --policy shop/db --since 1h") == (
         "12:00:00 office/pc → shop/db TCP/1: dropped by ingress isolation (no NetworkPolicy allows it), "
-        "7 packets\n"
+        "7 packets, drop reason: PolicyIsolation\n"
     )
     await put(
         antctl.store, *(flow(port=4 + kind, **decided("ingress", 2, "shop/other", kind)) for kind in (1, 2))

@@ -101,7 +101,9 @@ async def test_what_it_prints_at_the_end(
     await plane.kube.patch(path, {"status": case.get("statusWritten", {"phase": "Running"})})
     assert await running == case["exitCode"]
     printed = capsys.readouterr()
-    assert RANDOM.sub("", printed.out) == RANDOM.sub("", case["stdout"])
+    out, added = re.subn(r',?\n *"?dropReason"?: "?PolicyDrop"?', "", printed.out)  # upstream has no such key
+    assert added == ("Dropped" in case["stdout"])
+    assert RANDOM.sub("", out) == RANDOM.sub("", case["stdout"])
     assert printed.err == case["stderr"]
     assert await there(plane) == [], "it is deleted"
 
@@ -148,6 +150,7 @@ captured: TCP 10.0.0.1 → 10.0.0.2, port 1 → 80, 60 bytes
 
   node-1  ● sent by shop/front-1
           ✗ dropped by rule no-lab of AntreaClusterNetworkPolicy:acnp-drop-lab
+            drop reason: PolicyDrop
           ▼ delivered to shop/api-1
   node-2  │ comes in
 
@@ -164,11 +167,13 @@ Succeeded
     [
         ({"component": "LB", "action": "Forwarded", "pod": "x/b"}, "│ the Service's endpoint is x/b"),
         ({"component": "LB", "action": "Forwarded"}, "│ to kube-proxy, which finds an endpoint"),
-        ({"component": "LB", "action": "Rejected"}, "✗ rejected: the Service has no endpoint for it"),
+        ({"component": "LB", "action": "Rejected"},
+         "✗ rejected: the Service has no endpoint for it\ndrop reason: NoEndpoint"),
         (
             {"component": "NetworkPolicy", "componentInfo": "EgressDefaultRule", "action": "Dropped",
              "networkPolicy": "K8sNetworkPolicy:x/p"},
-            "✗ dropped: no egress rule allows it, and K8sNetworkPolicy:x/p isolates the Pod",
+            "✗ dropped: no egress rule allows it, and K8sNetworkPolicy:x/p isolates the Pod\n"
+            "drop reason: PolicyIsolation",
         ),
         (
             {"component": "NetworkPolicy", "componentInfo": "IngressRule", "action": "Forwarded",
@@ -179,14 +184,17 @@ Succeeded
         ({"component": "Forwarding", "action": "Delivered"}, "▼ delivered to the Node itself"),
         ({"component": "Forwarding", "action": "Forwarded"}, "│ on to the host's routes"),
         ({"component": "Egress", "action": "Dropped", "egress": "out"},
-         "✗ dropped: Egress out has no working address"),
+         "✗ dropped: Egress out has no working address\ndrop reason: StrictEgress"),
+        ({"component": "Forwarding", "componentInfo": "TTLExpired", "action": "Dropped"},
+         "✗ dropped: The packet's TTL or hop limit has run out.\ndrop reason: TTLExpired"),
         ({"component": "Routing", "action": "Lost"}, "│ Routing: Lost"),
     ],
 )  # fmt: skip
 def test_a_step_is_drawn(step: dict[str, str], line: str) -> None:
     received = {"component": "Forwarding", "action": "Received"}
     status = {"phase": "Running", "results": [{"node": "n", "observations": [received, step]}]}
-    assert drawn({"status": status}).splitlines()[3:] == [f"     {line}", "", "Running"]
+    lines = f"     {line}".replace("\n", "\n       ").splitlines()
+    assert drawn({"status": status}).splitlines()[3:] == [*lines, "", "Running"]
 
 
 POD, SERVICE = ({"namespace": "shop", kind: "api-1"} for kind in ("pod", "service"))

@@ -11,12 +11,14 @@ from functools import partial
 import pytest
 
 from antctl.connections.question import PATH
+from apis.antrea.drops import DropReason
 from lab import pods
 from lab.apply import apply_all
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
 from tests.e2e.pathsets import NODES, antrea
 from tests.e2e.servicelab import ServiceLab
+from tests.support.drops import counted
 from tests.support.lab import agent_get, command, running_lab
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
@@ -180,10 +182,14 @@ async def hold_and_release(bed, prober, vault, web):
     metrics = agent_get(lab, "node-1", "/metrics")
     assert "antrea_agent_held_pods 1.0" in metrics
     assert 'antrea_health_findings{component="held-pods",severity="failure"} 1.0' in metrics
-    assert "Denied, a hold drops it" in (await antctl(lab, "explain new service/vault:80")).stdout
+    explained = (await antctl(lab, "explain new service/vault:80")).stdout
+    assert "Denied, a hold drops it" in explained
+    assert "drop reason: Hold" in explained
+    await eventually(lambda: counted(lab, "node-1")[DropReason.HOLD], "held packets are counted")
     assert "not confirmed recent changes of Pods" in (await antctl(lab, "explain old vault:81")).stdout
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o drawing")
     assert "dropped by a hold" in trace.stdout, trace
+    assert "drop reason: Hold" in trace.stdout, trace
     trace = await antctl(lab, "traceflow -S new -D vault -f tcp,tcp_dst=80 -o json")
     assert json.loads(trace.stdout)["reason"].startswith("Dropped on Node node-1 by a hold")
 

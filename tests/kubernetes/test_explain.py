@@ -223,6 +223,8 @@ async def test_a_team_learns_the_verdict_but_not_the_objects_of_others(
     assert "secret" in for_admin
     assert "secret" not in for_team
     assert "node-2" not in for_team
+    assert ("dropReason" in for_admin) == (verdict == "Denied")
+    assert "dropReason" not in for_team
 
 
 async def test_a_missing_pod_of_another_team_looks_like_one_that_denies(team: Path) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final
 
+from apis.antrea.drops import DropReason
 from apis.kubernetes.endpoints import entry_nodes
 from computation.reachability.ends import Address, End
 from computation.reachability.explaining import Side
@@ -19,19 +20,21 @@ from controller.features.reachability.arrival import Arrivals
 from controller.features.reachability.backends import MAX_PATHS, Backend
 from controller.features.reachability.forwarding import Forwarding
 from controller.features.reachability.frontends import Frontend, Kind
-from controller.features.reachability.paths import FixedCheck, Path, PathUnknown, PolicyCheck
+from controller.features.reachability.paths import Drop, FixedCheck, Path, PathUnknown, PolicyCheck
 from controller.features.reachability.places import Place
 from controller.features.reachability.topology import NodeView, in_ranges, to_address, to_ip
 from runtime.pace import Pace
 
 VIRTUAL_IP: Final = {4: ip_address("169.254.0.253"), 6: ip_address("fc01::aabb:ccdd:eeff")}
 EPHEMERAL_PORT: Final = 50000  # stands for the port to which a reply goes
-NO_ENDPOINT: Final = FixedCheck(INGRESS, False, "the Service has no ready endpoint")
-NO_LOCAL_ENDPOINT: Final = FixedCheck(
-    INGRESS, False, "the Service's traffic policy is Local, and it has no ready endpoint on that Node"
+NO_ENDPOINT: Final = Drop.of(INGRESS, "the Service has no ready endpoint", DropReason.NO_ENDPOINT)
+NO_LOCAL_ENDPOINT: Final = Drop.of(
+    INGRESS,
+    "the Service's traffic policy is Local, and it has no ready endpoint on that Node",
+    DropReason.NO_ENDPOINT,
 )
-OUT_OF_RANGE: Final = FixedCheck(
-    INGRESS, False, "the source is not in the loadBalancerSourceRanges of the Service"
+OUT_OF_RANGE: Final = Drop.of(
+    INGRESS, "the source is not in the loadBalancerSourceRanges of the Service", DropReason.SOURCE_RANGE
 )
 HAIRPIN: Final = FixedCheck(
     INGRESS, True, "ingress policies do not apply to a Pod that is balanced to itself"

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 import asyncio
 
+from apis.antrea.drops import DropReason
 from apiserver.resources import Object
 from computation.reachability.ends import Traffic
 from computation.reachability.rules import EGRESS, INGRESS
 from controller.features.reachability import arrival, source_ips
 from controller.features.reachability.arrival import Arrivals
-from controller.features.reachability.paths import FixedCheck, Path, PolicyCheck
+from controller.features.reachability.paths import Drop, FixedCheck, Path, PolicyCheck
 from controller.features.reachability.places import Place
 from controller.features.reachability.topology import NodeView, Topology, to_ip
 
 OWN_ADDRESS = "its own address"
-TUNNEL_PORT = FixedCheck(
+TUNNEL_PORT = Drop.of(
     EGRESS,
-    False,
     "Nodes drop what Pods send to the port of their tunnels: "
     "use another port, or see allowTunnelPacketsFromPods in antrea-agent.conf",
+    DropReason.TUNNEL_GUARD,
 )
 # Only the steps of a path name the Egress, because these reasons are never redacted.
-STRICT_DROP = FixedCheck(
-    EGRESS, False, "the Pod's Egress has no working address, and drops the traffic (strictEnforcement)"
+STRICT_DROP = Drop.of(
+    EGRESS,
+    "the Pod's Egress has no working address, and drops the traffic (strictEnforcement)",
+    DropReason.STRICT_EGRESS,
 )
 STRANDED = FixedCheck(EGRESS, None, "the Pod's Egress has no working address, so the traffic may be lost")
 UNREAD_EGRESS = FixedCheck(
@@ -70,7 +73,7 @@ class Forwarding:
         for address in () if destination.pod else destination.side.end.addresses:
             if cluster := self.topology.graph.cluster_set.disconnected_at(str(to_ip(address))):
                 reason = f"no tunnel leads to cluster {cluster}: run antctl mc status"
-                return path.check(FixedCheck(EGRESS, False, reason))
+                return path.check(Drop.of(EGRESS, reason, DropReason.UNREACHABLE_CLUSTER))
         node = await self.topology.node(source.node)
         if f"{traffic.port}/{traffic.protocol}" != node.settings.guarded_tunnel_port:
             return path

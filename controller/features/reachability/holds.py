@@ -11,12 +11,13 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final
 
+from apis.antrea.drops import DropReason
 from apis.controlplane.holds import Hold
 from computation.reachability.ends import Address, Traffic
 from computation.reachability.rules import EGRESS
 from controller.core.informers.batch_processor import Ask
 from controller.core.pods.claims import Claims
-from controller.features.reachability.paths import FixedCheck, PolicyCheck
+from controller.features.reachability.paths import Drop, FixedCheck, PolicyCheck
 from controller.features.reachability.places import Place
 from controller.features.reachability.routing import Route
 from controller.features.reachability.topology import to_ip
@@ -91,7 +92,7 @@ class HoldChecker:
             return None
         reason = self._reason("source" if outgoing else "destination", min(nodes), holds.announced)
         if all(any(drops for _, drops in found) for found in by_peer):
-            return FixedCheck(check.direction, False, f"a hold drops it: {reason}")
+            return Drop.of(check.direction, f"a hold drops it: {reason}", DropReason.HOLD)
         return FixedCheck(check.direction, None, f"a hold drops some ports or source addresses: {reason}")
 
     def _reason(self, role: str, node: str, announced: bool) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from apis.antrea.drops import DropReason
 from computation.reachability.ends import Traffic
 from controller.features.reachability.arrival import Arrivals
 from controller.features.reachability.places import Place
@@ -31,6 +32,18 @@ class FixedCheck(NamedTuple):
     direction: str
     allowed: bool | None
     reason: str
+
+
+class Drop(FixedCheck):
+    """A verdict that a Node enforces by dropping or rejecting the packet."""
+
+    drop_reason: DropReason
+
+    @classmethod
+    def of(cls, direction: str, reason: str, drop_reason: DropReason) -> Drop:
+        check = cls(direction, False, reason)
+        check.drop_reason = drop_reason
+        return check
 
 
 class Path(NamedTuple):

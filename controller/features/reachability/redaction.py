@@ -82,6 +82,8 @@ class RedactingWriter(StatusWriter):
             else:
                 shown = shown._replace(depends_on=found.depends_on)
             visible = super().direction(Result(check, shown))
+            if own is not decisive:  # the reason would be that of the visible rules alone
+                visible.pop("dropReason", None)
             explained = len(looks) == len(found.looks) or (found.allowed is not None and looks)
             answer = visible if explained else visible | answer
         if decisive is not None and not decisive.policy.namespace:

@@ -15,7 +15,7 @@ from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules, read
 from computation.steps import Work
 from controller.features.reachability import arrival
 from controller.features.reachability.enforcement import Enforcement
-from controller.features.reachability.paths import FixedCheck, Path, PolicyCheck
+from controller.features.reachability.paths import Drop, FixedCheck, Path, PolicyCheck
 from controller.features.reachability.places import Place
 from controller.features.reachability.routing import Route
 
@@ -141,7 +141,8 @@ class StatusWriter:
     def direction(self, result: Result) -> Object:
         check, found = result
         if isinstance(check, FixedCheck):
-            return {"verdict": words.VERDICTS[check.allowed], "reason": check.reason}
+            fixed: Object = {"verdict": words.VERDICTS[check.allowed], "reason": check.reason}
+            return fixed | {"dropReason": check.drop_reason.value} if isinstance(check, Drop) else fixed
         answer = described(found, check.subject.text)
         if check.remark and found.allowed is not None and found.looks:
             answer["reason"] += f" ({check.remark})"
