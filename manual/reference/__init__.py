@@ -10,7 +10,7 @@ from pathlib import Path
 from manual import DOCS
 from manual.reference.markdown import GENERATED
 
-GENERATORS = ("commands", "configuration", "gates", "metrics", "resources")
+GENERATORS = ("commands", "configuration", "drops", "gates", "metrics", "resources")
 REFERENCE = DOCS / "reference"
 
 
