@@ -17,6 +17,7 @@ SETTINGS = {
     "ipsec": {},
     "ipsec-gre": {"tunnelType": "gre"},
     "vxlan": {"trafficEncryptionMode": "none", "tunnelType": "vxlan"},
+    "gre": {"trafficEncryptionMode": "none", "tunnelType": "gre"},
     "routed": {"trafficEncryptionMode": "none", "trafficEncapMode": "noEncap"},
     "wireguard": {"trafficEncryptionMode": "wireGuard"},
 }
