@@ -40,6 +40,7 @@ def _rule(name: str, options: str, rule: str, hook: str = "input", family: str =
 INET = _rule("inet tables", "CONFIG_NF_TABLES_INET", "ip saddr { 192.0.2.0/25, 192.0.2.200 } drop")
 FIB = _rule("fib", "CONFIG_NFT_FIB_INET", "fib saddr type local accept")
 _CONNTRACK = _rule("ct", "CONFIG_NFT_CT", "ct state new,invalid drop")
+_COUNTER = _rule("counter", "CONFIG_NFT_COUNTER", "counter drop")
 _MASQUERADE = _rule("masquerade", "CONFIG_NFT_MASQ", "masquerade fully-random", "postrouting")
 _NAT = _rule("NAT", "CONFIG_NFT_NAT", "snat ip to 192.0.2.1 fully-random", "postrouting")
 _REJECT = _rule("reject", "CONFIG_NFT_REJECT", "reject")
@@ -60,7 +61,7 @@ def _link(kind: str) -> Ability:
     return Ability(f"{kind} devices", f"CONFIG_{kind.upper()}", kind)
 
 
-POD_NETWORK = Need("the Pod network", (INET, _CONNTRACK, _MASQUERADE), essential=True)
+POD_NETWORK = Need("the Pod network", (INET, _CONNTRACK, _COUNTER, _MASQUERADE), essential=True)
 EGRESS = Need("Egress", (_NAT, _INGRESS), "turn off the feature gate Egress", essential=True)
 
 
