@@ -572,6 +572,7 @@ NAMES: dict[str, dict[str, str]] = {
         "CLUSTER_SCOPED": "antctl.output.names:CLUSTER_SCOPED",
     },
     "antctl.commands.traceflow": {"PATH": "antctl.traceflow.api:PATH", "POLL": "antctl.traceflow.api:POLL"},
+    "antctl.health.components": _moved("antctl.health.policies", "COMPUTED_POLICIES policies"),
     "antctl.kube.check_namespace": {
         "Playground": "CheckNamespace",
         "ending_in_order": "runtime.interrupts:ending_in_order",

@@ -8,9 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
-from antctl.api.session import status_message
-from antctl.api.transport import TransportError
-from antctl.errors import CommandError, Forbidden, ServerFailure
+from antctl.errors import Forbidden, ServerFailure
 from antctl.health.conditions import BETWEEN_NODES, HEARTBEAT, findings, for_installation, reported, silence
 from antctl.kube import manifests
 from antctl.kube.client import (
@@ -34,11 +32,8 @@ from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURE
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
 REINSTALL = "Run antctl install again, or reapply your manifests. In a migration, run antctl migrate."
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
-_STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
-COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
 AGGREGATOR_INFO = f"/apis/{GROUP}/{VERSION}/{INFOS}/{INFO_NAME}"
-_CONTROLLER_TIMEOUT = 10.0  # seconds; kube-apiserver allows an aggregated API only 5 for its own check
-_NAMED_POLICIES = 20  # each name takes a request
+CONTROLLER_TIMEOUT = 10.0  # seconds; kube-apiserver allows an aggregated API only 5 for its own check
 # Kinds that are admitted even if the agents' feature gate of the same name is off.
 _AGENT_KINDS = {
     "BGPPolicy": BGP_POLICIES,
@@ -279,73 +274,7 @@ def feature_gates(kube: Kube) -> Component | None:
             "its objects have no effect, because the feature gate is off",
             f"Set featureGates.{gate['name']} to true in antrea-agent.conf, or delete the objects.",
         )
-        for gate in (decode(kube.session.resource(GATES_PATH, silence=_CONTROLLER_TIMEOUT)) if used else ())
+        for gate in (decode(kube.session.resource(GATES_PATH, silence=CONTROLLER_TIMEOUT)) if used else ())
         if gate["component"] == "agent" and gate["name"] in used and gate["status"] == "Disabled"
     ]
     return Component(f"{len(problems)} needed but off", problems) if problems else None
-
-
-def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
-    """``unmoved`` are the Nodes that a migration has not finished moving, which need not report."""
-    states = _policy_states(kube)
-    unchecked = {uid for uid, state in states.items() if not set(state["pendingNodes"]).isdisjoint(unmoved)}
-    for state in states.values():
-        state["pendingNodes"] = [node for node in state["pendingNodes"] if node not in unmoved]
-    problems: dict[str, Problem] = {}
-    for uid, state in sorted(states.items(), key=lambda item: not item[1]["failures"]):
-        if not state["failures"] and not state["pendingNodes"]:
-            continue
-        subject = f"Policy {uid}"
-        if len(problems) < _NAMED_POLICIES and (
-            source := kube.get(f"{COMPUTED_POLICIES}/{uid}").get("sourceRef")
-        ):
-            subject = f"{source['type']} {_qualified_name(source)}"
-        if state["failures"]:
-            problems[uid] = Problem(
-                subject, "; ".join(state["failures"]), "Correct the policy (docs/reference/limits.md)."
-            )
-        else:
-            reason = f"not yet realized on {', '.join(state['pendingNodes'])}"
-            problems[uid] = Problem(subject, reason, "Check the agents on those Nodes.")
-    # Only the status shows a policy that the controller could not compute.
-    for short, plural in (("acnp", "clusternetworkpolicies"), ("annp", "networkpolicies")):
-        for policy in kube.items(f"/apis/crd.antrea.io/v1beta1/{plural}"):
-            metadata, phase = policy["metadata"], policy.get("status", {}).get("phase") or "Pending"
-            if phase != "Realized" and not (phase == "Realizing" and metadata["uid"] in unchecked):
-                scope = f" -n {metadata['namespace']}" if short == "annp" else ""
-                subject = f"Antrea{policy['kind']} {_qualified_name(metadata)}"
-                remedy = f"kubectl describe {short} {name_of(policy)}{scope}"
-                problems.setdefault(metadata["uid"], Problem(subject, f"its phase is {phase}", remedy))
-    total = len(states.keys() | problems.keys())
-    unchecked -= problems.keys()
-    summary = f"{total - len(problems) - len(unchecked)}/{total} realized"
-    if unchecked:
-        summary += f"; {len(unchecked)} not confirmed by Nodes that have not moved"
-    return Component(summary, list(problems.values()), complete=not unchecked)
-
-
-def _qualified_name(reference: Object) -> str:
-    return "/".join(filter(None, (reference.get("namespace"), reference["name"])))
-
-
-def _policy_states(kube: Kube) -> dict[str, Object]:
-    """Return the PolicyStates by uid. They can only be watched; a bookmark follows the initial list."""
-    for seconds in ("1", "5", "30"):
-        query = {"watch": "1", "timeoutSeconds": seconds}
-        try:
-            response = kube.session.request(_STATES, query, silence=int(seconds) + _CONTROLLER_TIMEOUT)
-        except TransportError as error:
-            if isinstance(error.__cause__, TimeoutError):
-                raise CommandError("antrea-controller does not respond: it hangs or is overloaded") from error
-            raise
-        if response.status == 403:
-            raise Forbidden(status_message(response))
-        if response.status >= 400:
-            raise CommandError(f"the controller does not report their state: {status_message(response)}")
-        states: dict[str, Object] = {}
-        for event in map(decode, response.body.splitlines()):
-            if event["type"] == "BOOKMARK":
-                return states
-            if event["type"] == "ADDED":
-                states[name_of(event["object"])] = event["object"]
-    raise CommandError("the controller did not report all policies within 30 s")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from antctl.errors import CommandError, ServerFailure
-from antctl.health.components import COMPUTED_POLICIES
+from antctl.health.policies import COMPUTED_POLICIES
 from antctl.kube.client import Kube, Object, Progress, abbreviate, annotation, name_of
 from antctl.migrate import objects
 from antctl.migrate.plan import Plan

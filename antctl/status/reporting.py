@@ -13,6 +13,7 @@ from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden
 from antctl.health import components, connectivity, pathmtu
+from antctl.health import policies as policy_health
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
     AGENT,
@@ -71,7 +72,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     if policies:  # and the other checks that must not fail an installation
         checks["Connectivity"] = partial(connectivity.check, unmoved=unmoved)
         checks["Path MTU"] = pathmtu.between_nodes
-        checks["Policies"] = partial(components.policies, unmoved=unmoved)
+        checks["Policies"] = partial(policy_health.policies, unmoved=unmoved)
         checks["New Pods"] = components.held_pods
         checks["Feature gates"] = components.feature_gates
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}

@@ -6,7 +6,7 @@ import pytest
 
 from antctl.api import mode
 from antctl.api.session import Session
-from antctl.health import components
+from antctl.health import policies
 from antctl.kube.client import Kube
 from client.errors import ApiError
 from client.resources import NETWORK_POLICIES
@@ -36,7 +36,7 @@ async def test_a_policys_life_as_its_namespace_sees_it(tmp_path):
 
         async def antctl_status():
             kube = Kube(Session(mode.current(), str(tmp_path / "api/kubeconfig")))
-            found = await asyncio.to_thread(components.policies, kube)
+            found = await asyncio.to_thread(policies.policies, kube)
             return [found.summary, *(f"{each.subject}: {each.reason}" for each in found.problems)]
 
         await eventually(
