@@ -24,7 +24,7 @@ _PLACES = {
     r" #/0xffffffff\b #00000000/0xffffffff00000000\b",
     "group-numbers": r"group:# group_id=# reg7=# :#->reg7 cookie=<round>0300%",
     "egress-marks": r"pkt_mark=#/0xff\b :#/0xff->pkt_mark meter[:=]# fwmark.# 0x000000ff.==.#"
-    r" ,.#(?=[^{]*\}.(?:ct.*)?drop) set_field:0a:65:67:72:73:% dl_dst=0a:65:67:72:73:%",
+    r" ,.#(?=[^{]*\}.(?:ct.*)?counter.*drop) set_field:0a:65:67:72:73:% dl_dst=0a:65:67:72:73:%",
     "layer7-vlans": r"dl_vlan=#",
     "staged-ports": r"reg3=# :#->reg3 cookie=<round>0200%",
     "igmp-meters": r"meter[:=]#",
