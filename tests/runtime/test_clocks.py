@@ -52,7 +52,6 @@ WALL = {
 TOLD = {
     "agent/container/start_ovs.py": "the name of a damaged database that is put aside",
     "agent/core/api/server.py": "certificates are valid by it",
-    "controller/features/ipsec/authority.py": "certificates are valid by it",
     "agent/features/egress/status.py": "the times of conditions",
     "agent/features/encryption/guard.py": "when a node has left, for later processes",
     "agent/features/externalnode/controller.py": "the times of conditions",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 import msgspec
 from cryptography import x509
@@ -51,9 +51,8 @@ class Authority(msgspec.Struct, frozen=True):
         """Whether it has the name that the controller gives to a CA."""
         return self.certificate.subject.rfc4514_string().startswith(f"CN={AUTHORITY}@")
 
-    @property
-    def is_premature(self) -> bool:
-        return datetime.now(UTC) < self.certificate.not_valid_before_utc
+    def is_premature(self, now: datetime) -> bool:
+        return now < self.certificate.not_valid_before_utc
 
     def sign(self, request: Request, now: datetime, seconds: int | None = None) -> bytes:
         """Issue a PEM certificate valid for a year at most, limited by ``seconds`` and the CA's expiry.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 from typing import Any
 
 import msgspec
@@ -80,7 +81,7 @@ class Signer:
             return  # the watch triggers the next step
         stored = self._secret.objects[key]
         authority = await asyncio.to_thread(Authority.read, stored)
-        if self._config.self_signed_ca is not False and authority.is_generated and authority.is_premature:
+        if self._config.self_signed_ca is not False and await self._is_from_wrong_clock(authority):
             logger.warning("The IPsec CA was issued by a clock that was ahead: replacing it")
             patch = [
                 {"op": "test", "path": "/data", "value": stored},
@@ -96,6 +97,13 @@ class Signer:
         self._authority = authority
         for name in self._open.objects:
             self._answering.add(name)
+
+    async def _is_from_wrong_clock(self, authority: Authority) -> bool:
+        """The Kubernetes API's clock must agree, because this Node's may be the one that is behind."""
+        if not (authority.is_generated and authority.is_premature(datetime.now(UTC))):
+            return False
+        date = (await self._kube.request("GET", "/version")).headers.get("Date")
+        return date is not None and authority.is_premature(parsedate_to_datetime(date))
 
     async def _answer(self, name: str) -> None:
         """Approve, deny or sign a CSR. After approval, the watch requeues it for signing."""

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -202,6 +203,20 @@ async def test_a_ca_and_a_certificate_from_a_clock_that_was_ahead_are_replaced(
     async with working(clients, node):
         await eventually(lambda: node.current.authority not in (early.authority, made.leaf), "another CA")
     assert node.current.authority.not_valid_before_utc < datetime.now(UTC)
+
+
+async def test_a_controller_whose_clock_is_behind_keeps_the_ca(
+    clients: Clients, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, second = (agent(clients.agent, tmp_path / name) for name in "ab")
+    async with working(clients, first):
+        before = await eventually(lambda: first.current, "a certificate")
+    monkeypatch.setattr(
+        "controller.features.ipsec.signer.datetime", SimpleNamespace(now=lambda _: Clock(-1)())
+    )
+    async with working(clients, second):
+        after = await eventually(lambda: second.current, "a certificate")
+    assert after.authority == before.authority
 
 
 async def test_an_administrator_approves(clients: Clients, tmp_path: Path) -> None:
