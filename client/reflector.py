@@ -211,7 +211,9 @@ class Reflector:
             reason = str(error).replace(self.path, "", 1).rstrip(".")
             cause = f"Watches of the Kubernetes API fail, so changes wait: {reason}."
             return health.Finding(COMPONENT, cause, "Check kube-apiserver and the network path to it.")
-        cause = f"The watch of {self.path} fails, so changes wait: {error}."
+        # Without the URL, whose query changes with each attempt.
+        reason = f"{error.message.rstrip('.')} (HTTP {error.status})"
+        cause = f"The watch of {self.path} fails, so changes wait: {reason}."
         if error.status not in (403, 404):
             return health.Finding(COMPONENT, cause, "Check kube-apiserver.")
         # A resource that is not installed has no objects to miss.

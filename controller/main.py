@@ -41,12 +41,10 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     features = register_features(controller, registry.FEATURES)
     access = await _listen(controller)
     _compute(controller)
+    supervisor.start("health", lambda: health.keep_reporting(*(each.findings for each in features)))
     _start_background_tasks(controller, access)
     for feature in features:
         feature.start(supervisor)
-    supervisor.start(
-        "health", lambda: health.keep_reporting(lambda: (each for one in features for each in one.findings()))
-    )
     _lead(controller, features)
 
 

@@ -16,14 +16,16 @@ import asyncio
 import enum
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from runtime import metrics
+from runtime import log, metrics
 from runtime.loopclock import loop_time
+
+logger = log.get(__name__)
 
 LASTING = 60.0  # seconds; a restart of Open vSwitch, a controller or kube-apiserver takes less
 
@@ -70,15 +72,28 @@ def reporting(source: Source) -> Iterator[None]:
         del _sources[key]
 
 
-async def keep_reporting(source: Source) -> None:
-    """Include the findings of ``source`` until cancelled."""
-    with reporting(source):
+async def keep_reporting(*sources: Source) -> None:
+    """Include the findings of ``sources`` until cancelled."""
+    with ExitStack() as stack:
+        for source in sources:
+            stack.enter_context(reporting(source))
         await asyncio.Event().wait()
+
+
+def _read(source: Source) -> list[Finding]:
+    """A bug in one source must not stop the metrics and the heartbeat, or hide the other findings."""
+    try:
+        return list(source())
+    except Exception as error:
+        logger.debug("A health check failed", exc_info=error)
+        name = getattr(source, "__qualname__", "")
+        cause = f"The health check {name} fails with {type(error).__name__}, so its result is unknown."
+        return [Finding("health", cause, "Report this as a bug.", Severity.WARNING)]
 
 
 def findings() -> list[Finding]:
     """Return the current findings without duplicates, failures first."""
-    found = {finding for source in list(_sources.values()) for finding in source()}
+    found = {finding for source in list(_sources.values()) for finding in _read(source)}
     return sorted(found, key=lambda finding: (finding.severity is not Severity.FAILURE, finding))
 
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import logging
+import math
 import time
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from typing import Generic, NamedTuple, TypeVar
@@ -237,6 +238,7 @@ class WorkQueue(Generic[Key]):
             self._on_error(key, error)
         elif text != last_error:
             logger.log(self._log_level, "%s: %s", message, text)
+        since = min(since, loop_time())
         # Only an attempt shows that a failure lasts: its cause may be gone during the back-off.
         lasting = _describe(error) if loop_time() - since >= health.LASTING else ""
         self._failing[key] = _Failure(backoff, since, text, lasting)
@@ -306,6 +308,11 @@ class ReconcileLoop(WorkQueue[None]):
     def trigger_after(self, delay: float) -> None:
         """Reconcile in ``delay`` seconds at the latest. An earlier reconciliation cancels this request."""
         self.add_after(None, delay)
+
+    def note_working(self) -> None:
+        """End a series of failures. For a ``reconcile`` that does not return while it works."""
+        if failure := self._failing.get(None):
+            self._failing[None] = failure._replace(since=math.inf, lasting="")
 
     async def run(self, *arguments: object) -> None:
         """Run until cancelled. Each call of ``reconcile`` gets ``arguments``."""

@@ -143,17 +143,15 @@ class Features:
             )
 
     def start(self, supervisor: Supervisor) -> None:
+        # First, so that the first AntreaAgentInfo has the features' findings.
+        supervisor.start("health", lambda: health.keep_reporting(*(each.findings for each in self._made)))
         for kind in self._off:
             supervisor.start(f"no-{kind.__name__}", functools.partial(kind.clean_up_disabled, self._agent))
         for feature in self._made:
             if feature not in self._started_early:
                 feature.start(supervisor)
-        supervisor.start("health", lambda: health.keep_reporting(self._findings))
         supervisor.start("conntrack", self._agent.conntrack.run)
         supervisor.start("prune", self._prune, OnCrash.REPORT)
-
-    def _findings(self) -> Iterable[health.Finding]:
-        return (finding for feature in self._made for finding in feature.findings())
 
     async def _prune(self) -> None:
         """Remove the previous agent's stale flows once all features have declared their desired state."""

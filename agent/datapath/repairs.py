@@ -40,7 +40,7 @@ class Repairs:
         lasting = self._count >= REPEATED and self._last - self._first >= health.LASTING
         if lasting and loop_time() - self._last <= QUIET:
             yield health.Finding(
-                "openflow",
+                "flow-repair",
                 f"Another program keeps changing the flows, groups or meters of {self.bridge}. "
                 "Until the agent has undone each change, traffic may be lost or bypass policies.",
                 "Stop the script or OpenFlow controller that changes the bridge. "

@@ -351,6 +351,17 @@ async def test_a_lasting_failure_is_a_finding_until_a_watch_opens(
         assert health.findings() == []
 
 
+async def test_the_finding_of_a_refused_watch_keeps_its_text() -> None:
+    api = ScriptedApi()
+    for _ in range(100):
+        api.watch_scripts.put_nowait(429)
+    async with following(api):
+        await sleep_until(health.LASTING + 5)
+        [finding] = health.findings()
+        await sleep_until(2 * health.LASTING)
+        assert health.findings() == [finding]
+
+
 async def test_an_optional_resource_that_is_not_installed_is_no_finding() -> None:
     api = ScriptedApi()
     api.list_failures = [404] * 1000

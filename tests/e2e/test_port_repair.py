@@ -16,6 +16,7 @@ from client.resources import GROUP_EVENTS, PODS
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
 from tests.e2e.servicelab import ServiceLab
+from tests.support.findings import published
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
@@ -255,6 +256,15 @@ async def test_a_pod_that_sets_its_interface_down_is_left_alone_and_traceflow_sa
     assert "the port of Pod default/one is down" in trace
     assert "Delivered" not in trace
     assert not await bed.run("{in_pod} ip link show eth0 up")
+    await bed.delete_pod()
+
+
+async def test_a_pod_that_replaces_its_interface_is_only_a_warning(bed: Bed) -> None:
+    steps = ("set eth0 down", "set eth0 name old", "add eth0 type bridge", "delete old")
+    await bed.run("; ".join(f"{{in_pod}} ip link {step}" for step in steps))
+    [(severity, cause)] = await eventually(partial(published, bed.lab, NODE, "ports"))
+    assert severity == "warning"
+    assert "the Pod has another eth0" in cause
     await bed.delete_pod()
 
 

@@ -109,3 +109,32 @@ async def test_a_break_restarts_the_grace_period_of_an_outage():
     assert list(outage.findings()) == []
     await asyncio.sleep(1)
     assert list(outage.findings()) == [finding]
+
+
+async def test_a_source_with_a_bug_hides_no_other_finding():
+    finding = Finding("link", "It is down.")
+    with health.reporting(lambda: [1 / 0]), health.reporting(lambda: [finding]):
+        first, second = health.findings()
+    assert first == finding
+    assert "ZeroDivisionError" in second.cause
+
+
+async def test_a_loop_that_keeps_a_connection_open_ends_its_own_failure(supervisor):
+    work, closed = Work(OSError("refused")), asyncio.Event()
+
+    async def connect():
+        await work()
+        loop.note_working()
+        await closed.wait()
+        raise OSError("closed")
+
+    loop = ReconcileLoop("channel", connect, expected=(OSError,))
+    supervisor.start("loop", loop.run)
+    await asyncio.sleep(2 * LASTING)
+    assert health.findings()
+    work.error = None
+    await asyncio.sleep(LASTING)
+    assert health.findings() == []
+    closed.set()
+    await asyncio.sleep(1)
+    assert health.findings() == []

@@ -157,6 +157,7 @@ class ControllerChannel:
         async with client.websocket(
             holds.PATH, {"nodeName": self._node}, holds.MAX_CONTROLLER_MESSAGE
         ) as socket:
+            self._connection.note_working()
             self._unsent = set(self._latest)
             reader = asyncio.create_task(self._read(socket))
             reader.add_done_callback(lambda _: self._wake.set())

@@ -35,6 +35,7 @@ from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
 
+STEADY = 15.0  # seconds for which Suricata must run to end an outage, so that a crash loop is one
 LOOK = 1.0  # seconds between health checks
 LOOK_AT_LINKS = 3.0
 # Suricata passes connections whose tenant is gone. So a deleted rule's tenant first drops all traffic for
@@ -126,11 +127,12 @@ class Engine:
         """Run Suricata, restarting it with backoff, until cancelled."""
         backoff = Backoff(initial=0.2, maximum=10.0, reset_after=60)
         while True:
+            steady: asyncio.TimerHandle | None = None
             try:
                 async with await self._adopt_or_start() as suricata:
                     self._loaded, self._failure = suricata.tenants, None
                     self._on_change()
-                    self._outage.update(None)
+                    steady = asyncio.get_running_loop().call_later(STEADY, self._outage.update, None)
                     self._outdated = await check_version(suricata)
                     self._links_checked = time.monotonic()
                     await self._loop.run(suricata, {})
@@ -139,6 +141,8 @@ class Engine:
             except (OSError, DatabaseError) as error:
                 self._fail(f"Suricata cannot be run: {str(error).rstrip('.') or type(error).__name__}")
             finally:
+                if steady is not None:
+                    steady.cancel()
                 self._loaded, self._outdated = {}, None
                 self._write_errors.clear()
             await asyncio.sleep(backoff.next())

@@ -12,7 +12,7 @@ from agent.datapath.ovs import commands
 from agent.datapath.ovs.database import DatabaseError
 from agent.datapath.ovs.ports import GATEWAY
 from agent.features.ports.desired import DesiredPort, node_ports
-from agent.features.ports.repair import ERRORS, PortRepair, RepairFailed, SandboxEnded
+from agent.features.ports.repair import ERRORS, ChangedByPod, PortRepair, RepairFailed, SandboxEnded
 from agent.features.ports.report import Report
 from agent.features.ports.saved import SavedPorts
 from agent.features.ports.switchports import keep_ports_enabled
@@ -132,7 +132,8 @@ class Ports(Feature):
                     self._saved.loop.trigger()
             except ERRORS as error:
                 cause = error.__cause__ if isinstance(error.__cause__, LookupError) else error
-                self._report.failed(port, str(cause).rstrip(".") or "the Node is too busy")
+                reason = str(cause).rstrip(".") or "the Node is too busy"
+                self._report.failed(port, reason, by_pod=isinstance(error, ChangedByPod))
                 self._queue.add_after(name, RETRY)
                 return
             self._report.clear(name)

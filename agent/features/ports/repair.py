@@ -34,6 +34,10 @@ class RepairFailed(Exception):
     """The message gives the reason."""
 
 
+class ChangedByPod(RepairFailed):
+    """The Pod itself prevents the repair."""
+
+
 class SandboxEnded(Exception):
     """The Pod's veth pair is gone because its sandbox has ended, which needs no repair."""
 
@@ -122,8 +126,10 @@ class PortRepair:
             await self._host.run(partial(veth.delete, host_name=pod.name))  # the next attempt starts over
             self._new_devices.discard(pod.name)
             await self.require_sandbox(pod)
-            reason = f"the Pod has another {pod.ifname}" if isinstance(error, FileExistsError) else error
-            raise RepairFailed(f"its veth pair is gone and cannot be recreated: {reason}") from error
+            problem = "its veth pair is gone and cannot be recreated"
+            if isinstance(error, FileExistsError):
+                raise ChangedByPod(f"{problem}: the Pod has another {pod.ifname}") from error
+            raise RepairFailed(f"{problem}: {error}") from error
 
     def _configure(self, pod: PodInterface, ipr: IPRoute) -> None:
         node = self._agent.node

@@ -27,6 +27,7 @@ class _Failure(NamedTuple):
     reason: str
     since: float
     is_lasting: bool
+    by_pod: bool
 
 
 class Report:
@@ -38,13 +39,13 @@ class Report:
     def __contains__(self, name: str) -> bool:
         return name in self._failures
 
-    def failed(self, port: DesiredPort, reason: str) -> None:
-        """Record a failed repair."""
+    def failed(self, port: DesiredPort, reason: str, *, by_pod: bool = False) -> None:
+        """Record a failed repair. What a Pod does to itself is only a warning for the cluster."""
         last, now = self._failures.get(port.name), loop_time()
         if last is None or last.reason != reason:
             logger.warning("Failed to repair the %s: %s", port.title, reason)
         since = last.since if last else now
-        self._failures[port.name] = _Failure(port, reason, since, now - since >= GRACE)
+        self._failures[port.name] = _Failure(port, reason, since, now - since >= GRACE, by_pod)
         self._update_events()
 
     def clear(self, name: str) -> None:
@@ -63,15 +64,21 @@ class Report:
         self.events.update(problems)
 
     def findings(self) -> Iterator[Finding]:
-        pods = 0
-        for port, reason, *_ in self._lasting():
+        pods: list[Finding] = []
+        for port, reason, _, _, by_pod in self._lasting():
             cause = f"The {port.title} is broken: {reason}."
             if port.pod is None:
                 optional = port.kind == TUNNEL and self._node.tunnel_use is TunnelUse.EGRESS
                 remedy = "The agent keeps trying. Remove the cause; the log of antrea-ovs may have details."
                 yield Finding(COMPONENT, cause, remedy, Severity.WARNING if optional else Severity.FAILURE)
-            elif (pods := pods + 1) <= MAX_LISTED:
-                yield Finding(COMPONENT, cause, _REMEDY)
-        if pods > MAX_LISTED:
+            else:
+                pods.append(
+                    Finding(COMPONENT, cause, _REMEDY, Severity.WARNING if by_pod else Severity.FAILURE)
+                )
+        pods.sort(key=lambda finding: finding.severity is Severity.WARNING)
+        yield from pods[:MAX_LISTED]
+        if others := pods[MAX_LISTED:]:
             remedy = "List them with `kubectl get events -A --field-selector reason=NetworkPortBroken`."
-            yield Finding(COMPONENT, f"The ports of {pods - MAX_LISTED} more Pods are broken.", remedy)
+            yield Finding(
+                COMPONENT, f"The ports of {len(others)} more Pods are broken.", remedy, others[0].severity
+            )
