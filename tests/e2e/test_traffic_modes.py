@@ -37,6 +37,7 @@ from tests.support.waiting import eventually, wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
+PROBE_ROUTES = {str(ip): "antrea-gw0" for ip in (*PROBE_IP.values(), *PROBE_NEXT_HOP.values())}
 NODES = ("node-1", "node-2", "node-3")
 FAMILIES = (4, 6)
 PAIRS = [(source, destination) for source in NODES for destination in NODES if source != destination]
@@ -105,7 +106,7 @@ def wanted(mode: str, node: str, egress: bool = True) -> tuple[dict[str, str], b
         if device == "antrea-gw0":
             found[f"fd00:10:10:{number}::1"] = device
     if mode != "encap":
-        found |= {str(ip): "antrea-gw0" for ip in (*PROBE_IP.values(), *PROBE_NEXT_HOP.values())}
+        found |= PROBE_ROUTES
     return found, mode != "noEncap" or egress
 
 
@@ -282,7 +283,7 @@ async def test_peers_route_to_the_configured_interface(arena: Arena) -> None:
     lab = arena.lab
     await asyncio.to_thread(start_agents, lab, trafficEncapMode="noEncap", transportInterface="mgmt0")
     for node in NODES:
-        peers = {f"10.10.{peer[-1]}.0/24": "mgmt0" for peer in NODES if peer != node}
+        peers = {f"10.10.{peer[-1]}.0/24": "mgmt0" for peer in NODES if peer != node} | PROBE_ROUTES
         await eventually(lambda node=node: routes(lab, node), equals=peers, timeout=20, in_thread=True)
     source, destination = pod_on(arena, "node-1"), pod_on(arena, "node-2")
     assert seen_by(str(destination.netns), str(destination.ip(4)), source) == source.ip(4)
