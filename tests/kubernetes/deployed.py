@@ -299,6 +299,7 @@ class Scenario:
         await self.antctl()
         await asyncio.gather(self.checked(), Server(self).join())
         await asyncio.gather(self.renewed(), aggregate(self))
+        await self.meet_another_node()
         await self.watch_nodes_directly()
         await self.agents_deleted()
         await self.node_gone()
@@ -677,6 +678,23 @@ class Scenario:
         self.result["secret"] = sorted(
             (await self.cluster.get(SECRETS.path("antrea-controller-tls", "kube-system")))["data"]
         )
+
+    async def meet_another_node(self) -> None:
+        """Register a second Node for a moment, so that the agent asks whether it answers probes."""
+        kube, cidr = self.cluster.kube, "10.89.1.0/24"
+        status = {
+            "addresses": [{"type": "InternalIP", "address": "10.88.0.2"}],
+            "conditions": [{"type": "Ready", "status": "True"}],
+        }
+        node = {"metadata": {"name": "peer"}, "spec": {"podCIDR": cidr, "podCIDRs": [cidr]}, "status": status}
+        await kube.create(NODES.path(), {"apiVersion": "v1", "kind": "Node", **node})
+
+        async def has_asked() -> bool:
+            used = self.used("system:serviceaccount:kube-system:antrea-agent")
+            return "get crd.antrea.io/antreaagentinfos peer" in used
+
+        await self.expect(has_asked, "the agent reads the other Node's AntreaAgentInfo")
+        await kube.delete(NODES.path("peer"))
 
     async def watch_nodes_directly(self) -> None:
         """Make the Node too large for the controller to send, so that the agent has to watch Nodes."""
