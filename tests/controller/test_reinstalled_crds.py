@@ -56,7 +56,9 @@ async def test_infos_come_back(bare: ControlPlane, monkeypatch: pytest.MonkeyPat
     for name in ("n1", "n2"):
         infos.seen(("", name), object())
     listed.set()
-    info = Mock(document=lambda: {"metadata": {"name": controller.NAME}}, fingerprint=lambda: "")
+    info = Mock(
+        document=lambda: {"metadata": {"name": controller.NAME}}, annotations=dict, fingerprint=lambda: ""
+    )
     async with asyncio.TaskGroup() as group:
         tasks = [
             group.create_task(each)

@@ -55,7 +55,7 @@ def simulate_kubelets(monkeypatch: pytest.MonkeyPatch) -> list[NodeCommand]:
     monkeypatch.setattr(
         daemonsets, "write_without_restart", lambda kube, obj, _: objects.restore(kube, objects.portable(obj))
     )
-    monkeypatch.setattr(components, "controllers", lambda _: components.Component("ready", []))
+    monkeypatch.setattr(components, "controllers", lambda _, installing: components.Component("ready", []))
     for owner, wait in (
         (daemonsets, "wait_until_ready"),
         (Method, "require_health"),
