@@ -14,7 +14,7 @@ import subprocess
 import sys
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import yaml
 
@@ -23,10 +23,8 @@ from lab.nodes.external import DEPLOY
 from tests.e2e.externallab import socket_at
 from tests.e2e.externalsets import Host, documented
 from tests.kubernetes import binaries
+from tests.kubernetes.deployed_cluster import Scenario
 from tests.support.ovs import OpenVSwitch, run, unique
-
-if TYPE_CHECKING:
-    from tests.kubernetes.deployed import Scenario
 
 ADDRESS, CLIENT = "172.31.0.201", "172.31.0.254"
 USER = "system:serviceaccount:vm-ns:vm-1"

@@ -9,7 +9,7 @@ import time
 import urllib.request
 from base64 import b64decode
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from aggregator.certificates import CA_CONFIG_MAP, CA_SECRET, CLIENT_SECRET, NAME
 from antctl import main as antctl
@@ -17,9 +17,7 @@ from client.flowsenders import ClientTLS, CollectorError, connect
 from client.resources import CONFIG_MAPS, SECRETS
 from tests.aggregator.collector import collecting
 from tests.aggregator.records import whole
-
-if TYPE_CHECKING:
-    from tests.kubernetes.deployed import Scenario
+from tests.kubernetes.deployed_cluster import Scenario, fetch
 
 MANIFESTS = Path(__file__).parents[2] / "deploy" / NAME
 USER = f"system:serviceaccount:{NAME}:{NAME}"
@@ -27,8 +25,6 @@ USER = f"system:serviceaccount:{NAME}:{NAME}"
 
 async def aggregate(scenario: Scenario) -> None:
     """A record goes in as an agent's and comes out of kube-apiserver, before and after the CA is replaced."""
-    from tests.kubernetes.deployed import fetch
-
     cluster, result = scenario.cluster, scenario.result
     # Older controllers do not create this ConfigMap. The aggregator then needs the UID of kube-system.
     await cluster.kube.delete(CONFIG_MAPS.path("antrea-cluster-identity", "kube-system"))

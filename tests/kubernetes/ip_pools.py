@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
 
 from agent.core.ippools import Owner, PoolAllocator
 from agent.features.antreaipam.ranges import PoolRanges
@@ -12,10 +11,8 @@ from client import kubeconfig
 from client.ippools import read_pool
 from client.resources import IP_POOLS, STATEFUL_SETS
 from client.rest import RestClient
+from tests.kubernetes.deployed_cluster import Scenario
 from tests.support.ippools import ip_pool, stateful_set
-
-if TYPE_CHECKING:
-    from tests.kubernetes.deployed import Scenario
 
 
 async def allocate_from_pool(scenario: Scenario) -> None:

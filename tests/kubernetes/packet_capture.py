@@ -5,14 +5,12 @@ from __future__ import annotations
 import asyncio
 import socket
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from apis.antrea.packetcaptures import FILE_SERVER_SECRET
 from client.resources import PACKET_CAPTURES, SECRETS
+from tests.kubernetes.deployed_cluster import Scenario
 from tests.support.fileserver import PASSWORD, USER, file_server
-
-if TYPE_CHECKING:
-    from tests.kubernetes.deployed import Scenario
 
 PAYLOAD = b"captured payload"
 
