@@ -8,17 +8,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from agent.datapath.openflow.codec import descriptions
-from agent.datapath.openflow.codec.errors import CodecError
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.codec.messages import FlowCommand, flow_desc_request, flow_mod
-from agent.datapath.openflow.connection import Connection, OpenFlowError
+from agent.datapath.openflow.connection import Connection
 from agent.datapath.openflow.monitor import ChangeMonitor
+from agent.datapath.openflow.reconnect import keep_connected
 from agent.datapath.repairs import Repairs
-from runtime import log
 
-logger = log.get(__name__)
-
-PAUSE = 2.0  # seconds between two repairs, or two attempts to connect
+PAUSE = 2.0  # seconds between two repairs
 POLL = 30.0  # seconds between comparisons, if OVS has no flow monitors
 
 
@@ -39,16 +36,7 @@ async def install(connection: Connection, flows: Sequence[Flow]) -> set[int]:
 
 async def keep_installed(socket: Path, flows: Sequence[Flow], repairs: Repairs) -> None:
     """Undo other programs' changes until cancelled. The bridge's owner reports a bridge that is missing."""
-    while True:
-        try:
-            connection = await Connection.open(socket)
-            try:
-                await connection.unless_lost(_repair_changes(connection, flows, repairs))
-            finally:
-                await connection.close()
-        except (OSError, OpenFlowError, CodecError) as error:
-            logger.debug("Failed to monitor the flows of %s, retrying: %s", repairs.bridge, error)
-        await asyncio.sleep(PAUSE)
+    await keep_connected(socket, lambda connection: _repair_changes(connection, flows, repairs))
 
 
 async def _repair_changes(connection: Connection, flows: Sequence[Flow], repairs: Repairs) -> None:

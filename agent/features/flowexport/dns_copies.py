@@ -15,8 +15,9 @@ from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.events import PacketIn
 from agent.datapath.openflow.codec.flow import Flow
-from agent.datapath.openflow.connection import Connection, OpenFlowError
+from agent.datapath.openflow.connection import Connection
 from agent.datapath.openflow.packetins import BACKGROUND_CONTROLLER_ID, Category, PacketIns
+from agent.datapath.openflow.reconnect import keep_connected
 from agent.datapath.pipeline import cookies
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
@@ -26,10 +27,6 @@ from agent.features.flowexport.domain_names import DomainNames
 from agent.features.flowexport.flows import detour
 from agent.net.model import PodInterface
 from agent.net.packet import Packet
-from runtime import log
-from runtime.backoff import Backoff
-
-logger = log.get(__name__)
 
 MAX_RECORDS = 128  # that are read from one response, which bounds the time for it
 
@@ -58,19 +55,11 @@ class DNSCopies:
 
     async def run(self) -> None:
         """Keep the OpenFlow connection for the copies open."""
-        backoff, socket = Backoff(initial=0.1, maximum=1, reset_after=10), self._programmer.socket
-        while True:
-            try:
-                connection = await Connection.open(socket, controller_id=BACKGROUND_CONTROLLER_ID)
-            except (OSError, OpenFlowError) as error:
-                logger.log(log.V(2), "Failed to connect to OVS for DNS responses, retrying: %s", error)
-            else:
-                try:
-                    self._packet_ins.attach(connection)
-                    await connection.lost()
-                finally:
-                    await connection.close()
-            await backoff.wait()
+
+        async def attach(connection: Connection) -> None:
+            self._packet_ins.attach(connection)
+
+        await keep_connected(self._programmer.socket, attach, controller_id=BACKGROUND_CONTROLLER_ID)
 
     def _follow(self, change: InterfaceChange) -> None:
         old, new, owner = change.old, change.new, f"dns-copies/{change.interface.name}"

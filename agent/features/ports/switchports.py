@@ -5,35 +5,23 @@ OVSDB does not show them. ``mod-port down`` is not among them, because it sets t
 
 from __future__ import annotations
 
-import asyncio
-
 from agent.datapath.openflow.codec import descriptions, messages
-from agent.datapath.openflow.codec.errors import CodecError
 from agent.datapath.openflow.codec.events import Event, PortStatus
-from agent.datapath.openflow.connection import Connection, OpenFlowError
+from agent.datapath.openflow.connection import Connection
+from agent.datapath.openflow.reconnect import keep_connected
 from agent.datapath.ovs.bridge import OVSBridge
 from runtime import log
 from runtime.pace import paced
 
 logger = log.get(__name__)
 
-RECONNECT = 1.0  # seconds
 _NO_RECEIVE, _NO_FORWARD, _NO_PACKET_IN = 1 << 2, 1 << 5, 1 << 6
 _DISCARDING = _NO_RECEIVE | _NO_FORWARD | _NO_PACKET_IN
 
 
 async def keep_ports_enabled(bridge: OVSBridge) -> None:
     """Enable the agent's ports whenever another process disables them. Runs until cancelled."""
-    while True:
-        try:
-            connection = await Connection.open(bridge.management_socket)
-            try:
-                await _follow(bridge, connection)
-            finally:
-                await connection.close()
-        except (OSError, OpenFlowError, CodecError) as error:  # the flow programmer reports an outage
-            logger.debug("Failed to watch the ports of %s: %s", bridge.name, error)
-        await asyncio.sleep(RECONNECT)
+    await keep_connected(bridge.management_socket, lambda connection: _follow(bridge, connection))
 
 
 async def _follow(bridge: OVSBridge, connection: Connection) -> None:
@@ -51,4 +39,3 @@ async def _follow(bridge: OVSBridge, connection: Connection) -> None:
     async for part in paced(await connection.collect(xid, messages.port_desc_request(xid))):
         for port in descriptions.ports(part):
             enable(port)
-    await connection.lost()
