@@ -14,6 +14,7 @@ from antctl.repository.kustomize import KUSTOMIZATIONS, KUSTOMIZE_SECONDS
 from runtime import manifestfiles, userfiles
 from runtime.locations import Locator
 from runtime.manifestfiles import Document
+from runtime.text import abbreviate
 from runtime.userfiles import UserFileError
 
 __all__ = ["KUSTOMIZATIONS", "KUSTOMIZE_SECONDS", "Manifest", "read"]
@@ -98,8 +99,7 @@ def _applied(folder: Path, kustomizations: dict[Path, Path]) -> list[Path]:
 
 
 def _listed(paths: Sequence[Path]) -> str:
-    more = len(paths) - _NAMED_IN_NOTE
-    return ", ".join(map(str, paths[:_NAMED_IN_NOTE])) + (f" and {more} more" if more > 0 else "")
+    return abbreviate([str(path) for path in paths], _NAMED_IN_NOTE)
 
 
 def _walk(folder: Path, skipped: _Skipped, built: bool = False) -> Iterator[Path]:

@@ -13,6 +13,7 @@ from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPEN
 from computation.reachability.describing import ANY_TRAFFIC, short_traffic_text
 from computation.reachability.members import OTHER_PODS
 from computation.whatif.changes import OUTSIDE, UNDECLARED_PORTS, Change, Usage
+from runtime.text import abbreviate
 
 SHOWN: Final = 3  # pods that are named in a line
 WORDS: Final = {OPENS: "opens", CLOSES: "closes", MAY_OPEN: "may open", MAY_CLOSE: "may close"}
@@ -78,8 +79,7 @@ def some_pods(pods: tuple[Key, ...]) -> str:
 
 
 def _some(names: list[str]) -> str:
-    named = ", ".join(_PHRASES.get(name, name) for name in names[:SHOWN])
-    return f"{named} and {len(names) - SHOWN} more" if len(names) > SHOWN else named
+    return abbreviate([_PHRASES.get(name, name) for name in names], SHOWN)
 
 
 def ports(change: Change) -> str:

@@ -37,6 +37,7 @@ from computation.whatif.findings import NOTE, Finding
 from computation.whatif.listing import OWN_NODE
 from computation.whatif.report import Report
 from runtime import clock
+from runtime.text import abbreviate
 
 TIMEOUT: Final = 15.0  # seconds
 
@@ -97,8 +98,7 @@ def _notes(found: FlowList, matcher: _Matcher) -> Iterator[str]:
     if found.more:
         yield f"only the {len(found.items):,} most frequent flows were checked: others may be in use"
     if gone := sorted(matcher.unknown):
-        names = ", ".join(gone[:3]) + (f" and {len(gone) - 3} more" if gone[3:] else "")
-        yield f"the flows of {names} were not checked: these workloads have no Pod now"
+        yield f"the flows of {abbreviate(gone, 3)} were not checked: these workloads have no Pod now"
     if matcher.domains and not any(each.destination_domain_name for each in found.items):
         yield "the use of domain names was not checked: no flow has one; turn on flowExporter.domainNames"
 

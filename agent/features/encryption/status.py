@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 
 from apis.antrea.agentinfos import AgentCondition
 from runtime import log, metrics
+from runtime.text import abbreviate
 
 logger = log.get(__name__)
 
@@ -108,7 +109,5 @@ def _grouped(peers: Mapping[str, Problem | None]) -> dict[Problem | None, list[s
 
 
 def _sentence(problem: Problem | None, names: Collection[str]) -> str:
-    listed = ", ".join(sorted(names)[:NAMED])
-    if len(names) > NAMED:
-        listed += f" and {len(names) - NAMED} more"
+    listed = abbreviate(sorted(names), NAMED)
     return f"not established with {listed} ({problem.message})" if problem else f"encrypted with {listed}"

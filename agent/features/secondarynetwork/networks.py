@@ -16,6 +16,7 @@ from agent.net.mtu import MINIMUM_MTU
 from apis.antrea.ippools import ALLOWED_NAMESPACES, split_list
 from client.errors import ApiError
 from client.rest import RestClient
+from runtime.text import abbreviate
 
 NETWORKS = "k8s.v1.cni.cncf.io/networks"
 RESOURCE_NAME = "k8s.v1.cni.cncf.io/resourceName"
@@ -73,9 +74,7 @@ def describe_ignored(names: Sequence[str], where: str) -> list[str]:
     """Return one warning about unsupported settings, or none if there are no ``names``."""
     if not names:
         return []
-    listed = ", ".join(name[:60] for name in names[:MAX_IGNORED])
-    if len(names) > MAX_IGNORED:
-        listed += f" and {len(names) - MAX_IGNORED} more"
+    listed = abbreviate([name[:60] for name in names], MAX_IGNORED)
     return [f"Antrea ignores unsupported settings in {where}; correct or remove: {listed}"]
 
 

@@ -11,6 +11,7 @@ from agent.core.policies.controller import PolicyController
 from agent.datapath.pipeline.client import ConjunctionIds
 from agent.features.traceflow.near_matches import Refused, nearly
 from agent.net.model import Action, Address, Direction
+from runtime.text import abbreviate
 
 MOST = 3  # policies that are named where several isolate a pod
 
@@ -47,8 +48,7 @@ class RuleLookup:
             for rule in self._policies.reconciler.installed
             if rule.direction is direction and pod in rule.isolated and not rule.staged
         }
-        more = f" and {len(names) - MOST} more" if len(names) > MOST else ""
-        return ", ".join(sorted(names)[:MOST]) + more
+        return abbreviate(sorted(names), MOST)
 
     async def nearest(self, refused: Refused) -> str:
         """Describe the rules that come closest to allowing a dropped packet; "" if there are none."""

@@ -8,6 +8,7 @@ from typing import Final
 from apis.antrea.policies import AntreaPolicy
 from apis.kubernetes.meta import Condition
 from controller.core.status.writer import condition
+from runtime.text import abbreviate
 
 SHOWN: Final = 5  # fields listed in the message
 
@@ -38,8 +39,7 @@ def waiting(policy: AntreaPolicy, enabled: bool = False, gate: bool = False) -> 
         )
     else:
         return None
-    more = f" and {len(fields) - SHOWN} more" if len(fields) > SHOWN else ""
-    return condition(kind, True, reason, f"{message}: {', '.join(fields[:SHOWN])}{more}")
+    return condition(kind, True, reason, f"{message}: {abbreviate(fields, SHOWN)}")
 
 
 def _services(policy: AntreaPolicy) -> Iterator[str]:
