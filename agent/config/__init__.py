@@ -101,7 +101,7 @@ class AgentConfig(DaemonConfig):
     `networkPolicyOnly` modes."""
     tunnel_type: Defaulted[Annotated[str, spellings(*TUNNEL_TYPES)]] = "geneve"
     """The tunnel protocol between Nodes: `geneve`, `vxlan`, `gre` or `stt`. `stt` works with neither
-    encryption nor the userspace datapath. On the kernel datapath, `gre` needs IPv4 between the Nodes."""
+    encryption nor the userspace datapath. On the kernel datapath, an IPv6-only Node refuses `gre`."""
     tunnel_port: int = 0
     """The tunnel's destination port. 0 selects the standard port, which IPsec requires: 6081 for Geneve, 4789
     for VXLAN and 7471 for STT."""

@@ -148,7 +148,7 @@ class RoutedEncryption(ABC):
 
 
 class TunnelEncryption(ABC):
-    """Encryption that covers one address of each peer Node (IPsec)."""
+    """Encryption that covers one address of each peer Node (IPsec). Prefer ``NodeController.tunnel_end``."""
 
     @abstractmethod
     def end_of(self, node: str) -> IPAddress | None:

@@ -174,6 +174,11 @@ class NodeConfig:
         return Tunnels(self.tunnel_type, self.tunnel_port) if self.tunnel_type else None
 
     @property
+    def tunnel_needs_ipv4(self) -> bool:
+        """Whether the tunnel is the kernel's GRE device, which sends only IPv4 but carries both families."""
+        return self.tunnel_type == "gre" and not self.userspace_datapath
+
+    @property
     def ipv4(self) -> bool:
         return any(ip.version == 4 for ip in self.gateway_ips)
 

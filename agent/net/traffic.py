@@ -33,6 +33,16 @@ def tunnels_egress_replies(node: NodeConfig) -> bool:
     return node.egress and node.traffic_mode is not TrafficMode.ENCAP
 
 
+def keyed_families(node: NodeConfig) -> set[int]:
+    """Return the IP families whose Egress IPs cannot be a tunnel's destination.
+
+    The tunnel then ends at the Egress IP's Node (``ipsec_end``), and its key identifies the IP.
+    """
+    if node.ipsec:
+        return {4, 6}
+    return {6} if node.tunnel_needs_ipv4 and node.ipv6 else set()
+
+
 def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
     """The peer's address of the CIDR's family, if it is in a subnet of this node."""
     for ip in peer.transport_ips:
@@ -44,6 +54,6 @@ def next_hop(node: NodeConfig, peer: RemoteNode, cidr: IPNetwork) -> IPAddress |
 
 
 def ipsec_end(node: NodeConfig, addresses: Iterable[IPAddress]) -> IPAddress | None:
-    """Return the peer address that IPsec protects, preferring IPv4. It serves Pods of both families."""
+    """Return the peer address that IPsec and the kernel's GRE use for both families, preferring IPv4."""
     families = {ip.version for ip in node.transport_ips}
     return min((ip for ip in addresses if ip.version in families), key=lambda ip: ip.version, default=None)

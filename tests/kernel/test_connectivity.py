@@ -1,12 +1,15 @@
-"""The probes between Nodes take the kernel's tunnels, encryption and routes."""
+"""The probes between Nodes take the kernel's tunnels, encryption and routes. GRE carries IPv6 over IPv4."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 import pytest
+import yaml
 
-from tests.kernel.encrypted import Cluster
+from runtime import yamlwriting
+from tests.e2e.handover import MovingEgress
+from tests.kernel.encrypted import PATIENCE, Cluster
 from tests.support.connectivity import dropping, probed_nodes, status, wait_until_all_pass
 from tests.support.lab import running_lab
 from tests.support.waiting import wait_until
@@ -38,8 +41,28 @@ def test_probes_return(cluster: Cluster, name: str) -> None:
     wait_until_all_pass(cluster.lab, 2, 4)
 
 
+@pytest.mark.parametrize("encryption", ["none", "wireGuard"])
+def test_gre_carries_an_ipv6_egress_over_ipv4(cluster: Cluster, encryption: str) -> None:
+    cluster.configure(tunnelType="gre", trafficEncryptionMode=encryption)
+    with MovingEgress(cluster.lab, f"gre-{encryption.lower()}", ["172.31.0.150", "fd00:31::150"]) as egress:
+        egress.create("node-1")
+        with egress.connections_survive():
+            egress.move_to("node-2")
+
+
 def test_status_names_the_blocked_wireguard_port(cluster: Cluster) -> None:
     cluster.configure(**SETTINGS["wireguard"])
     with dropping(cluster.lab, u1="udp dport 51820"):
         reasons = wait_until(lambda: status(cluster.lab)[1], timeout=150, interval=5)
     assert "all IPv4 and IPv6 probes are lost in the WireGuard tunnel (UDP port 51820)" in reasons[0]
+
+
+def test_a_node_with_only_ipv6_refuses_gre(cluster: Cluster) -> None:
+    cluster.configure(**SETTINGS["vxlan"])
+    path = cluster.lab.directory.node("node-2").agent_config
+    settings = yaml.safe_load(path.read_text()) | SETTINGS["gre"]
+    settings |= {"transportInterface": "", "transportInterfaceCIDRs": ["fd00:31::/64"]}
+    path.write_text(yamlwriting.dump(settings))
+    cluster.lab.kill("node-2/antrea-agent")
+    wait_until(lambda: "GRE tunnel needs IPv4" in cluster.log("node-2"), timeout=PATIENCE)
+    assert cluster.run("node-2", "ovs-vsctl get interface antrea-tun0 type") == "vxlan\n"

@@ -30,7 +30,7 @@ from agent.host.netlink import Netlink
 from agent.host.routes import PROTOCOL, reconcile_routes
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
-from agent.net.traffic import Path, path_to, tunnels_egress_replies
+from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
 from client.watch import WatchFrame
@@ -156,6 +156,13 @@ class NodeController:
     def cluster_size(self) -> int:
         """Return the number of Nodes, or 0 before the first list."""
         return len(self.known or ())
+
+    def tunnel_end(self, name: str) -> IPAddress | None:
+        """Return the address at which a tunnel for both IP families reaches a peer Node, if it has one."""
+        peer = (self.known or {}).get(name)
+        if peer is None or name == self.config.name:
+            return None
+        return ipsec_end(self.config, peer.transport_ips)
 
     def on_change(self, listener: Callable[[], None]) -> None:
         """Call ``listener`` when a Node is added, changed or deleted. It must be quick and must not raise."""

@@ -74,7 +74,7 @@ async def prepare_node(
 
     With an ``egress_problem``, the Node runs without Egress.
     Raises MissingPrerequisite (no Node IP for a family, no transport device, too small an MTU),
-    ConfigurationError (the Pod CIDR is too small), DatabaseError and OSError.
+    ConfigurationError (the Pod CIDR is too small, or the tunnel needs IPv4), DatabaseError and OSError.
     """
     chained = settings.traffic_mode.chained
     pod_cidrs = () if chained else node.pod_cidrs
@@ -94,6 +94,8 @@ async def prepare_node(
     use = settings.traffic_mode.tunnel_use(egress=egress, multicluster=settings.multicluster)
     tunnel_ofport = egress_mtu = 0
     if use is TunnelUse.PODS:
+        if problem := _family_problem(settings, transport, bridge):
+            raise ConfigurationError(problem)
         tunnel_ofport = await _ensure_tunnel(settings, bridge)
     elif use is TunnelUse.EGRESS and not egress_problem:
         try:
@@ -164,6 +166,15 @@ async def prepare_node(
     )
 
 
+def _family_problem(settings: NodeSettings, transport: Transport, bridge: OVSBridge) -> str:
+    """Return why the tunnel cannot use the Node's addresses, or an empty string."""
+    if settings.tunnel_type != "gre" or bridge.userspace or any(ip.version == 4 for ip in transport.ips):
+        return ""
+    return (
+        "The kernel's GRE tunnel needs IPv4, and the Node has only IPv6: set tunnelType to geneve or vxlan."
+    )
+
+
 async def _ensure_tunnel(settings: NodeSettings, bridge: OVSBridge) -> int:
     tunnel = await bridge.ensure_tunnel(
         settings.tunnel,
@@ -178,6 +189,8 @@ async def _egress_tunnel(
     settings: NodeSettings, node: NodeFacts, transport: Transport, bridge: OVSBridge, netlink: Netlink
 ) -> tuple[int, int]:
     """Create a tunnel that only Egress uses, and return its ofport and MTU. Raises NoEgressTunnel."""
+    if problem := _family_problem(settings, transport, bridge):
+        raise NoEgressTunnel(problem)
     mtu = pod_mtu(
         min(settings.default_mtu or transport.mtu, transport.mtu),
         tunnel_type=settings.tunnel_type,

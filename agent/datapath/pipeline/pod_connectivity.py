@@ -366,8 +366,7 @@ class ConnectivityFlows:
 
 def _transport(own: NodeConfig, node: RemoteNode, cidr: IPNetwork) -> IPAddress | None:
     """Return the peer's tunnel endpoint, preferring the CIDR's IP family."""
-    # The kernel's GRE device sends only IPv4, so it carries both families to that address, as IPsec does.
-    if own.ipsec or (own.tunnel_type == "gre" and not own.userspace_datapath):
+    if own.ipsec or own.tunnel_needs_ipv4:
         return ipsec_end(own, node.transport_ips)
     same = [address for address in node.transport_ips if address.version == cidr.version]
     return next(iter(same or node.transport_ips), None)

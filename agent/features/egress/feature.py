@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
-from agent.core.providers import EgressProvider, RoutedEncryption, TunnelEncryption
+from agent.core.providers import EgressProvider, RoutedEncryption
 from agent.features.egress import cleanup, replies
 from agent.features.egress.conflicts import ConflictMonitor
 from agent.features.egress.connections import EgressConnections
@@ -24,6 +24,7 @@ from agent.features.egress.usage import Usage
 from agent.host.hostwatch import HostSubscription
 from agent.host.mac_mark import MACMark
 from agent.net.model import IPAddress
+from agent.net.traffic import keyed_families
 from agent.net.tunnels import Tunnels
 from agent.net.wellknown import GOSSIP_PORT
 from runtime import log
@@ -177,13 +178,14 @@ def _datapath(
 
 
 def _carry(agent: Agent, flows: EgressFlows) -> Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None:
-    """Return a callback that passes each Egress IP's Node to WireGuard or IPsec; None without encryption."""
-    if (wireguard := agent.find(RoutedEncryption)) is not None:
-        return wireguard.carry
-    if (ipsec := agent.find(TunnelEncryption)) is None:
-        return None
+    """Return a callback that passes each Egress IP's Node to WireGuard and to keyed tunnels, if any."""
+    wireguard, keyed = agent.find(RoutedEncryption), keyed_families(agent.node)
+    if not keyed:
+        return wireguard.carry if wireguard is not None else None
 
     async def to_their_nodes(owners: Mapping[IPAddress, str]) -> None:
-        flows.ends = {ip: ipsec.end_of(node) for ip, node in owners.items()}
+        if wireguard is not None:
+            await wireguard.carry(owners)
+        flows.ends = {ip: agent.nodes.tunnel_end(node) for ip, node in owners.items() if ip.version in keyed}
 
     return to_their_nodes

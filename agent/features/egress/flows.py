@@ -10,6 +10,7 @@ from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress.mark_flows import EgressMarkFlows, limit, tunnel_key
 from agent.features.egress.model import LocalIP, PodEgress, remote_ips
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
+from agent.net.traffic import keyed_families
 from runtime import log
 
 logger = log.get(__name__)
@@ -40,11 +41,9 @@ class EgressFlows:
         self._sources: Mapping[str, object] = {}  # what the flows of routes and choices were built from
         self._excepted: set[IPNetwork] = set()
         self._limited: set[int] = set()
-        self._keyed = node.ipsec
+        self._keyed = keyed_families(node)
         self._ambiguous: set[IPAddress] = set()
-        self.ends: Mapping[
-            IPAddress, IPAddress | None
-        ] = {}  # with IPsec: the address of each Egress IP's node
+        self.ends: Mapping[IPAddress, IPAddress | None] = {}  # the Node address of each keyed Egress IP
 
     def install_static(self, excepted: Collection[IPNetwork]) -> None:
         """Declare the default flows, and those that let traffic to ``excepted`` (exceptCIDRs, Nodes, Service
@@ -66,12 +65,11 @@ class EgressFlows:
         """Declare flows and meters for exactly these local Egress IPs and Pods."""
         wanted = {f"{STATIC}/ip/{local.ip}": list(self._flows.ip(local)) for local in ips}
         if self._keyed:
-            wanted[f"{STATIC}/keys"] = [
-                flow for one in self._distinct(ips) for flow in self._flows.keyed(one)
-            ]
+            keyed = self._distinct([local for local in ips if local.ip.version in self._keyed])
+            wanted[f"{STATIC}/keys"] = [flow for one in keyed for flow in self._flows.keyed(one)]
         remote = remote_ips(pods)
         for ip in remote:
-            if (end := self.ends.get(ip)) or not self._keyed:  # with IPsec, only the key identifies the IP
+            if (end := self.ends.get(ip)) or ip.version not in self._keyed:
                 wanted[f"{STATIC}/remote/{ip}"] = list(self._flows.remote(ip, end))
         routes, choices = defaultdict(list), {}
         for route in pods:
@@ -109,7 +107,7 @@ class EgressFlows:
         ambiguous = {local.ip for local in ips if keys[local.ip.version, tunnel_key(local.ip)] > 1}
         if ambiguous - self._ambiguous:
             logger.error(
-                "With IPsec the Egress IPs %s cannot be told apart on one Node, and packets of other Nodes' "
+                "The Egress IPs %s have the same tunnel key on one Node, and packets of other Nodes' "
                 "pods to them are dropped: give one of the Egresses another address",
                 ", ".join(sorted(map(str, ambiguous))),
             )

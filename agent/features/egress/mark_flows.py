@@ -107,7 +107,7 @@ class EgressMarkFlows:
                 )
 
     def pod(self, egress: PodEgress, end: IPAddress | None = None) -> Iterator[Flow]:
-        """Yield the flows of a Pod's route. With IPsec, ``end`` is the address of the Egress IP's Node."""
+        """Yield the flows of a Pod's route. For a keyed tunnel, ``end`` is the Egress IP's Node."""
         if egress.version not in self._families:
             return
         priority, match = NORMAL, [m.ip(egress.version), m.in_port(egress.pod.ofport)]
@@ -256,9 +256,7 @@ def limit(local: LocalIP) -> Meter:
 
 
 def tunnel_key(ip: IPAddress) -> int:
-    """Return the tunnel key that identifies an Egress IP: 24 bits, never 0, unique within a subnet. It is
-    needed because IPsec protects only tunnels between Node IPs.
-    """
+    """Return the tunnel key that identifies an Egress IP: 24 bits, never 0, unique within a subnet."""
     return (zlib.crc32(ip.packed[:-3]) + int.from_bytes(ip.packed[-3:])) % 0xFFFFFF + 1
 
 

@@ -135,5 +135,5 @@ class Datapath(msgspec.Struct, frozen=True):
     programmer: Committer
     tunnel_ends: TunnelEnds | None = None
     carry: Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None = None
-    """With encryption: receives the Node of each remote Egress IP before traffic is sent to it."""
+    """If a tunnel needs it, receives the Node of each remote Egress IP before traffic is sent to it."""
     conntrack: ConntrackReconciler = msgspec.field(default_factory=ConntrackReconciler)

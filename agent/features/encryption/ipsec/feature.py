@@ -118,10 +118,7 @@ class IPsec(Encryption, TunnelEncryption):
 
     def end_of(self, node: str) -> IPAddress | None:
         """Return a peer Node's IPsec tunnel endpoint, if it has one."""
-        peer = (self.agent.nodes.known or {}).get(node)
-        if peer is None or node == self.agent.node.name:
-            return None
-        return ipsec_end(self.agent.node, peer.transport_ips)
+        return self.agent.nodes.tunnel_end(node)
 
     def _changed(self) -> None:
         self._pace.reset()
