@@ -1,4 +1,4 @@
-"""Render health findings for AntreaAgentInfo and AntreaControllerInfo."""
+"""Render health findings for an Info object or a Lease."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ def current() -> list[Finding]:
     return sorted(published, key=precedence)
 
 
-def annotation(findings: Sequence[Finding]) -> dict[str, str]:
-    """Return the annotation that reports ``findings``."""
+def annotation(findings: Sequence[Finding], holder: str = "") -> dict[str, str]:
+    """Return the annotation that reports ``findings``. On a Lease, ``holder`` is the writer's identity."""
     listed = tuple(sorted(findings, key=precedence)[:MAX_FINDINGS])
-    report = Report(version.FULL, listed, len(findings) - len(listed))
+    report = Report(version.FULL, listed, len(findings) - len(listed), holder)
     return {ANNOTATION: msgspec.json.encode(report).decode()}
 
 

@@ -29,7 +29,9 @@ async def serve(supervisor: Supervisor, settings: Settings) -> None:
     await serving.serve_health_and_metrics(supervisor, settings)
 
     pod = os.environ.get("POD_NAME", "")
-    leadership = Leadership(kube, settings.namespace, pod, names.CONTROLLER, settings.election.lease_seconds)
+    leadership = Leadership(
+        kube, settings.namespace, pod, names.CONTROLLER, settings.election.lease_seconds, reports_health=True
+    )
 
     def connect(target: Endpoint) -> LeadersClient:
         return LeadersClient(target, names.CONTROLLER, leadership)

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 
 from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
-from antctl.errors import Forbidden, ServerFailure
-from antctl.health.conditions import BETWEEN_NODES, HEARTBEAT, findings, for_installation, reported, silence
+from antctl.errors import Forbidden
+from antctl.health.conditions import BETWEEN_NODES, HEARTBEAT, findings, for_installation, silence
 from antctl.kube import manifests
 from antctl.kube.client import (
     AGENT,
@@ -26,13 +26,11 @@ from antctl.kube.pods import diagnose, is_unreachable
 from antctl.output import decode
 from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
-from apis.flow.query import GROUP, INFO_NAME, INFOS, VERSION
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
 REINSTALL = "Run antctl install again, or reapply your manifests. In a migration, run antctl migrate."
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
-AGGREGATOR_INFO = f"/apis/{GROUP}/{VERSION}/{INFOS}/{INFO_NAME}"
 CONTROLLER_TIMEOUT = 10.0  # seconds; kube-apiserver allows an aggregated API only 5 for its own check
 # Kinds that are admitted even if the agents' feature gate of the same name is off.
 _AGENT_KINDS = {
@@ -134,25 +132,6 @@ def controllers(kube: Kube, installing: bool = False) -> Component:
     if component.problems:  # they explain a silence
         found = [each for each in found if each.component != HEARTBEAT]
     component.add("antrea-controller", found, CONTROLLER_LOG)
-    return component
-
-
-def aggregator(kube: Kube, installing: bool = False) -> Component | None:
-    """Return None if there is none."""
-    component = workload(kube, AGGREGATOR)
-    if component and component.problems:
-        return component
-    try:
-        info = kube.get(AGGREGATOR_INFO)
-    except (Forbidden, ServerFailure):  # the line APIServices reports an API that is unavailable
-        info = {}
-    if not info:
-        return component and replace(
-            component, summary=f"{component.summary}; findings not read", complete=False
-        )
-    component = component or Component("running", [])
-    found = for_installation(reported(info)) if installing else reported(info)
-    component.add("flow-aggregator", found, "kubectl -n flow-aggregator logs deployment/flow-aggregator")
     return component
 
 

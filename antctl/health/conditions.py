@@ -1,4 +1,4 @@
-"""Read the heartbeat and the health findings of an AntreaAgentInfo or AntreaControllerInfo."""
+"""Read the heartbeat and the health findings of an Info object or a Lease."""
 
 from __future__ import annotations
 
@@ -53,17 +53,33 @@ def conditions_of(info: Document) -> list[Document]:
     return info.get("agentConditions") or info.get("controllerConditions") or []
 
 
-def reported(info: Document) -> list[Finding]:
-    """Return the findings of a daemon's last report. An older release reports only conditions."""
-    text = (info.get("metadata", {}).get("annotations") or {}).get(ANNOTATION, "")
+def _report(obj: Document) -> Report | None:
+    text = (obj.get("metadata", {}).get("annotations") or {}).get(ANNOTATION, "")
     try:
-        report = msgspec.json.decode(text, type=Report)
+        return msgspec.json.decode(text, type=Report)
     except (msgspec.DecodeError, RecursionError):
-        report = None
-    if report is None or report.version != info.get("version"):
-        return list(of_conditions(conditions_of(info)))
+        return None
+
+
+def _listed(report: Report) -> list[Finding]:
     omitted = Finding("health", "warning", f"It has {report.omitted} more problems than its report can hold.")
     return [*report.findings, *([omitted] if report.omitted else [])]
+
+
+def reported(info: Document) -> list[Finding]:
+    """Return the findings of a daemon's last report. An older release reports only conditions."""
+    report = _report(info)
+    if report is None or report.version != info.get("version"):
+        return list(of_conditions(conditions_of(info)))
+    return _listed(report)
+
+
+def of_lease(lease: Document) -> list[Finding] | None:
+    """Return the findings of a Lease's holder, or its silence. Return None if no holder has reported."""
+    spec, report = lease.get("spec", {}), _report(lease)
+    if (renewed := spec.get("renewTime")) and (silent := silence([{"lastHeartbeatTime": renewed}])):
+        return [Finding(HEARTBEAT, "failure", silent)]
+    return _listed(report) if report and report.holder == spec.get("holderIdentity") else None
 
 
 def findings(info: Document, running: Container[str] | None = None) -> list[Finding]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -12,7 +12,7 @@ from functools import partial
 from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.transport import TransportError
 from antctl.errors import CommandError, Forbidden
-from antctl.health import components, connectivity, pathmtu
+from antctl.health import addons, components, connectivity, pathmtu
 from antctl.health import policies as policy_health
 from antctl.health.components import Component, Problem
 from antctl.kube.client import (
@@ -59,14 +59,14 @@ def collect(kube: Kube, policies: bool = True) -> Report:
             f"antrea-py is not installed in the cluster at {kube.session.endpoint().url}: "
             "run antctl install --image IMAGE"
         )
-    checks: dict[str, Callable[[Kube], Component | None]] = {
+    checks: dict[str, addons.Check] = {
         "Controllers": partial(components.controllers, installing=not policies),
         "Agents": partial(components.agents, unmoved=unmoved, installing=not policies),
         "Open vSwitch": partial(daemon_set, path=OVS),
         "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
         "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
         "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
-        "Flow aggregator": partial(components.aggregator, installing=not policies),
+        **addons.checks(installing=not policies),
         "APIServices": components.api_services,
     }
     if policies:  # and the other checks that must not fail an installation
@@ -78,6 +78,12 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}
     if trace:
         report["Migration"] = Component(migration.LOST, [Problem("Migration", trace, migration.RESTORE)])
+    return report | run_checks(kube, checks)
+
+
+def run_checks(kube: Kube, checks: Mapping[str, addons.Check]) -> Report:
+    """Return the results by name. A check that raises CommandError has that problem."""
+    report = {}
     for name, check in checks.items():
         try:
             if component := check(kube):

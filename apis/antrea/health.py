@@ -1,4 +1,4 @@
-"""A daemon's lasting problems, published as an annotation of AntreaAgentInfo and AntreaControllerInfo."""
+"""A daemon's lasting problems, published as an annotation of its Info object or Lease."""
 
 from __future__ import annotations
 
@@ -37,6 +37,7 @@ class Report(msgspec.Struct, frozen=True, omit_defaults=True):
     version: str  # of the daemon; a report of another version is outdated, as after a rollback
     findings: tuple[Finding, ...] = ()
     omitted: int = 0  # findings beyond MAX_FINDINGS
+    holder: str = ""  # on a Lease, the writer; the report is outdated if another process holds the Lease
 
 
 # By condition: the component, and the cause if the condition has no message.

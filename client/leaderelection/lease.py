@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from apis.kubernetes.meta import VersionMeta
+from client import healthreport
 from client.errors import ApiError, ConnectionFailed
 from client.leaderelection.election import SECONDS, Claim, Election
 from client.reflector import Reflector
@@ -58,12 +59,19 @@ def clock() -> float:
 
 
 class Leadership:
-    """Runs leader election for this replica."""
+    """Runs leader election for this replica. With ``reports_health``, each renewal carries its findings."""
 
     def __init__(
-        self, client: RestClient, namespace: str, pod: str, lease: str = LEASE, lease_seconds: int = SECONDS
+        self,
+        client: RestClient,
+        namespace: str,
+        pod: str,
+        lease: str = LEASE,
+        lease_seconds: int = SECONDS,
+        reports_health: bool = False,
     ) -> None:
         self._lease = lease
+        self._reports_health = reports_health
         name = f"{pod or socket.gethostname()}_{secrets.token_hex(4)}"
         self.election = Election(name, lease_seconds=lease_seconds)
         self._client = client
@@ -208,6 +216,8 @@ class Leadership:
                 "spec": spec,
             }
             method, path, content_type = "POST", LEASES.path(namespace=self._namespace), JSON
+        if self._reports_health:
+            document["metadata"]["annotations"] = healthreport.annotation(healthreport.current(), self.name)
         answer = await self._client.request(
             method, path, body=document, content_type=content_type, timeout=patience
         )

@@ -59,6 +59,9 @@ rules:
   - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], verbs: [list]}
   - {apiGroups: [reachability.antrea.io], resources: [policystates], verbs: [watch]}
   - {apiGroups: [flow.antrea.io], resources: [flowaggregatorinfos], verbs: [get]}
+  - {apiGroups: [multicluster.crd.antrea.io], resources: [clustersets], verbs: [list]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [antrea-mc-controller], verbs: [get]}
+  - {apiGroups: [crd.antrea.io], resources: [externalnodes], verbs: [list]}
   # List workloads for antctl supportbundle. The DaemonSet also identifies Antrea's Namespace.
   - {apiGroups: [apps], resources: [daemonsets, deployments, replicasets], verbs: [list]}
 ---

@@ -21,7 +21,7 @@ from aggregator.certificates import CA_CONFIG_MAP, CA_SECRET, CLIENT_SECRET, NAM
 from antctl import main as antctl
 from antctl.api.mode import current
 from antctl.api.session import Session
-from antctl.health import components
+from antctl.health import addons, components
 from antctl.kube.client import Kube
 from apis.flow.query import FlowQuery
 from apis.flow.record import Flow
@@ -205,7 +205,7 @@ async def test_a_ca_from_a_clock_that_was_ahead_is_replaced(lab: Lab) -> None:
 @pytest.mark.daemons
 async def test_status_warns_of_a_sink_that_stays_down(lab: Lab) -> None:
     def status() -> components.Component:
-        return components.aggregator(Kube(Session(current(), str(lab.kubeconfig))))
+        return addons.aggregator(Kube(Session(current(), str(lab.kubeconfig))))
 
     async with collecting() as collector:
         port = collector.port

@@ -25,6 +25,7 @@ from tests.e2e.examples import EXTERNAL_NODE, claims_of
 from tests.e2e.externallab import PATIENCE, VM_1, Site, external_lab, probe, site_of, socket_at
 from tests.e2e.policysets import annotated
 from tests.e2e.test_policy_sets import seeds
+from tests.support.findings import antctl_status
 from tests.support.lab import command
 from tests.support.waiting import API_ERRORS, eventually
 
@@ -104,6 +105,17 @@ async def test_the_policies_of_the_manual_hold_are_logged_and_are_explained(site
     flows = await asyncio.to_thread(subprocess.check_output, on_machine, text=True)
     assert re.search(r"table=IngressMetric, n_packets=[1-9]", flows), flows
     assert "tp_dst=5432" not in flows, "that is another rule's"
+
+
+async def test_status_passes_and_says_that_it_did_not_check_the_machines(site: Site) -> None:
+    async def passing() -> str:
+        code, text = await antctl_status(site.lab)
+        assert code == 0, text
+        return text
+
+    text = await eventually(passing, ignoring=AssertionError)
+    assert "External nodes Unknown not checked" in text
+    assert "Multi-cluster" not in text
 
 
 @pytest.mark.packets("ExternalNode")

@@ -14,6 +14,7 @@ from antctl.health import conditions
 from antctl.health.conditions import ENCRYPTED as ENCRYPTED
 from antctl.health.conditions import ailment as ailment
 from antctl.health.conditions import heartbeat as heartbeat
+from antctl.status.reporting import Report
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
 from antctl.ui.widgets.parts import address
@@ -85,6 +86,17 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
                 standing.why,
                 address("/policies", policy=policy.reference),
             )
+
+
+def of_report(report: Report) -> Iterator[Finding]:
+    """Yield the problems and warnings of checks that ``antctl status`` also runs."""
+    for component in report.values():
+        for tone, what, listed in (
+            ("bad", "Unhealthy", component.problems),
+            ("warn", "Warning", component.warnings),
+        ):
+            for each in listed:
+                yield Finding(tone, what, each.subject, f"{each.reason.rstrip('.')}. Next: {each.remedy}")
 
 
 def _of_daemon(who: str, found: health.Finding) -> Finding:

@@ -2,24 +2,38 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 
+from antctl.health import addons
+from antctl.kube.client import Kube
+from antctl.status.reporting import Report, run_checks
 from antctl.ui.overview import findings
 from antctl.ui.overview.findings import Document, Finding, ailment, heartbeat
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import ago, badge, card, counted, link, loading, nothing, notice, status, table
 
+POLL = 10.0  # seconds between checks of the add-ons; the aggregator's findings cannot be watched
+
 
 class OverviewPage(Page):
     path, title = "/", "Overview"
     ages_after = 30
+    _addons: Report | None = None  # until their first check ends
+
+    async def feed(self) -> None:
+        while True:
+            report = await asyncio.to_thread(run_checks, Kube(self.cluster.session), addons.checks())
+            self._addons = None if self.cluster.outage else report
+            await self.show()
+            await asyncio.sleep(POLL)
 
     async def show(self) -> None:
         if not self.cluster.loaded:
             self.body.show(loading())
             return
-        found = list(findings.findings(self.cluster))
+        found = [*findings.findings(self.cluster), *findings.of_report(self._addons or {})]
         self.body.show(
             self._verdict(found),
             tag("div.tiles", self._tiles()),
@@ -32,10 +46,7 @@ class OverviewPage(Page):
         cluster = self.cluster
         if cluster.outage:
             return None
-        unknown = sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search())
-        caveat = (
-            f"The status of {counted(unknown, 'policy', 'policies')} is not known yet." if unknown else ""
-        )
+        caveat = " ".join(self._caveats())
         if found:
             tone = "bad" if any(each.tone == "bad" for each in found) else "warn"
             return notice(tone, f"{counted(len(found), 'thing needs', 'things need')} attention.", caveat)
@@ -50,11 +61,22 @@ class OverviewPage(Page):
             each.restricted for each in (cluster.agents, cluster.controllers, cluster.egresses)
         ):
             return notice("info", "No problems in what you may see.", cluster.blind_spots)
-        if unknown:
+        if caveat:
             return notice("info", "No problems so far.", caveat)
         return notice(
             "good", "All is well.", "Controller and agents are healthy, and every policy is realized."
         )
+
+    def _caveats(self) -> Iterator[str]:
+        """Yield a sentence for each part whose health is unknown."""
+        cluster = self.cluster
+        if unknown := sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search()):
+            yield f"The status of {counted(unknown, 'policy', 'policies')} is not known yet."
+        if self._addons is None:
+            yield "Some checks have not finished."
+        for name, each in (self._addons or {}).items():
+            if not each.complete:
+                yield f"{name}: {each.summary}."
 
     def _tiles(self) -> Iterator[Node]:
         cluster = self.cluster

@@ -622,6 +622,35 @@ def test_a_policy_that_a_node_has_not_realized_is_named(page: Page, scene: Scene
         says(page, "All is well")
 
 
+def test_the_overview_shows_a_failure_of_the_flow_aggregator(page: Page, scene: Scene) -> None:
+    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/flow-aggregator-role"
+    rules = scene.get(role)["rules"]
+    go(page, "Overview")
+    says(page, "All is well")
+    with scene.without("flow-aggregator"):
+        says(page, "flow-aggregatorWarningIts API does not respond")
+        without_pods = [each for each in rules if "pods" not in each["resources"]]
+        scene.api(lambda client: client.patch(role, {"rules": without_pods}))
+    try:
+        expect(page.locator("#app")).to_contain_text(
+            "flow-aggregatorUnhealthyThe watch of /api/v1/pods fails", timeout=2 * PATIENCE
+        )
+        expect(page.locator("#app")).not_to_contain_text("All is well")
+    finally:
+        scene.api(lambda client: client.patch(role, {"rules": rules}))
+    says(page, "All is well")
+
+
+def test_the_overview_says_that_external_nodes_are_not_checked(page: Page, scene: Scene) -> None:
+    go(page, "Overview")
+    with scene.having(
+        "{apiVersion: crd.antrea.io/v1alpha1, kind: ExternalNode, metadata: {name: vm, namespace: shop},"
+        " spec: {interfaces: [{ips: [192.0.2.7]}]}}"
+    ):
+        says(page, "No problems so far. External nodes: not checked")
+    says(page, "All is well")
+
+
 def test_what_is_away_is_named_and_the_page_catches_up(page: Page, scene: Scene) -> None:
     """The last one: aggregator and controller stay away."""
     scene.api(lambda client: client.delete(resources.API_SERVICES.path("v1alpha1.flow.antrea.io")))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 
 from lab import membership
 from lab.addressing import API_PORT, link_address, outside_address
@@ -37,6 +38,14 @@ class TestLabCommands:
         _, status = await bed.run("antrea-lab", "status")
         assert "cluster-1\n" in status
         assert "cluster-2, partitioned (nodes)\n" in status
+
+    async def test_status_reads_the_findings_of_both_roles(self, bed: Bed) -> None:
+        async def check() -> bool:
+            _, output = await bed.run("antctl", "--context=cluster-1", "status")
+            assert re.search("Multi-cluster +OK +antrea-multicluster: .*; kube-system: ", output), output
+            return True
+
+        await eventually(check, ignoring=AssertionError)
 
     async def test_probe_and_matrix_distinguish_pods_with_the_same_name(self, bed: Bed) -> None:
         one, other = await asyncio.gather(bed.pod(1, "web"), bed.pod(2, "web"))
