@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from apis.antrea.health import ANNOTATION
+from client.informer import Informer
+from client.reflector import Reflector
 from client.resources import AGENT_INFOS, ENDPOINT_SLICES, NETWORK_POLICIES
 from client.rest import RestClient
 from lab import pods
@@ -16,6 +19,7 @@ from lab.apply import apply_all
 from lab.flowmonitor import FlowMonitor
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
+from runtime.tasks import Supervisor
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.replicas import PROCESSES, listens_to
@@ -185,3 +189,31 @@ async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the
             assert len(streams & connections(lab)) >= 2, "the watch and its WebSocket have stayed open"
             await apply_all(client, [pods.pod("default/later", {}, node=NODE)])
             await lab.wait_pods_ready(client, ["default/later"], stretched(60))
+
+
+async def test_first_report_of_an_agent_has_its_findings() -> None:
+    """The controller creates an empty AntreaAgentInfo, and the agent's first write fills it."""
+    with running_lab("first", nodes=1) as lab:
+        lab.stop_process(f"{NODE}/antrea-agent")
+        lab.stop_process("antrea-controller")
+        versions, tasks = [], Supervisor()
+        infos = Informer("infos", lambda raw: json.loads(bytes(raw)))
+        infos.on_object(lambda _key, _old, new: versions.append(new))
+        async with lab.client() as client:
+            await client.delete(AGENT_INFOS.path(NODE))
+            empty = {
+                "apiVersion": AGENT_INFOS.api_version,
+                "kind": "AntreaAgentInfo",
+                "metadata": {"name": NODE},
+            }
+            await client.create(AGENT_INFOS.path(), empty)
+            tasks.start("watch", Reflector(client, AGENT_INFOS.path(), infos).run)
+            try:
+                await infos.wait_synced()
+                lab.start_process(f"{NODE}/antrea-agent")
+                await eventually(lambda: versions[1:], "the agent reports", timeout=120)
+            finally:
+                await tasks.close()
+    report = json.loads(versions[1]["metadata"]["annotations"][ANNOTATION])
+    assert report["version"] == versions[1]["version"]
+    assert ("controller", "failure") in {(each["component"], each["severity"]) for each in report["findings"]}
