@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -240,6 +241,8 @@ class RestClient:
         reason = str(error) or type(error).__name__
         if isinstance(error, TimeoutError):
             reason = "no answer in time"
+        elif isinstance(error, aiohttp.ClientConnectorError):  # its text has the TLS context's address
+            reason = re.sub(r" ssl:(<.*?>|\w+)", "", reason, count=1)
         return ConnectionFailed(f"{self.endpoint.url}{path.partition('?')[0]}: {reason}")
 
     # Kubernetes API verbs; each returns the response body.

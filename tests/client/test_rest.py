@@ -6,6 +6,7 @@ import asyncio
 import base64
 import json
 import socket
+import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -58,9 +59,11 @@ async def test_errors_are_read_in_protobuf_too(client_class) -> None:
     assert (refused.value.status, refused.value.reason, refused.value.message) == (504, "Timeout", "not now")
 
 
-async def test_no_answer_is_a_failed_connection(client_class) -> None:
-    async with client_class(Endpoint("http://127.0.0.1:1")) as client:
-        with pytest.raises(ConnectionFailed, match=r"127\.0\.0\.1:1"):
+@pytest.mark.parametrize("scheme", ["http", "https"])
+async def test_no_answer_is_a_failed_connection(client_class, scheme: str) -> None:
+    tls = ssl.create_default_context() if scheme == "https" else None
+    async with client_class(Endpoint(f"{scheme}://127.0.0.1:1", tls=tls)) as client:
+        with pytest.raises(ConnectionFailed, match=r"Cannot connect to host 127\.0\.0\.1:1 \["):
             await client.get("/x")
 
 
