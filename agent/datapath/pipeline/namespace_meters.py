@@ -34,6 +34,9 @@ from agent.net.model import Action, Direction, PolicyRule
 from runtime.quota import Usage
 
 NUMBERS = range(1024, 32768)  # a Namespace needs at most four, and only while it has a Pod on the node
+# Meters of one Pod, indexed by its OVS port.
+IGMP_METERS = range(NUMBERS.stop, NUMBERS.stop + 65536)
+_DNS_COPY_METERS = range(IGMP_METERS.stop, IGMP_METERS.stop + 65536)
 BACKGROUND_PERCENT = 20  # of the usual rates
 POD_PERCENT = 25  # of its Namespace's rate
 _ALL = "*"  # in place of a Namespace
@@ -193,7 +196,7 @@ class NamespaceMeters:
         collide.
         """
         if key[1].startswith(_PORT):  # Pods are too many for hashes without collisions
-            return NUMBERS.stop + int(key[1].removeprefix(_PORT))
+            return _DNS_COPY_METERS[int(key[1].removeprefix(_PORT))]
         start, used = zlib.crc32(label(*key)), frozenset(self._numbers.values())
         for offset in range(len(NUMBERS)):
             if (number := NUMBERS[(start + offset) % len(NUMBERS)]) not in used:

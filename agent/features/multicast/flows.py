@@ -15,7 +15,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, LOW, MISS, NO_DROP, NORMAL
 from agent.datapath.pipeline.client import Flow, FlowProgrammer, Meter
-from agent.datapath.pipeline.namespace_meters import NUMBERS
+from agent.datapath.pipeline.namespace_meters import IGMP_METERS
 from agent.net.model import IPAddress, IPNetwork, PodInterface
 
 GROUPS = IPv4Network("224.0.0.0/4")
@@ -28,7 +28,7 @@ _FROM_TUNNEL, _FROM_GATEWAY = r.PKT_SOURCE.match(r.FROM_TUNNEL), r.PKT_SOURCE.ma
 
 
 def igmp_meter(pod: PodInterface) -> Meter:
-    return Meter(NUMBERS.stop + pod.ofport, IGMP_RATE, IGMP_BURST)
+    return Meter(IGMP_METERS[pod.ofport], IGMP_RATE, IGMP_BURST)
 
 
 class MulticastFlows:
