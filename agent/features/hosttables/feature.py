@@ -14,6 +14,7 @@ from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop
 
 POLL = 10.0  # seconds
+_CHECK_OVS = "Read the log of the container antrea-ovs. If its control socket is gone, restart Open vSwitch."
 
 
 class HostTables(Feature):
@@ -49,6 +50,7 @@ class HostTables(Feature):
                 await table.poll()
             except (OSError, ValueError, UnixctlError) as error:
                 cause = f"The size of the {table.name} is unknown: {error}."
-                unreadable.update(Finding(table.component, cause, severity=Severity.WARNING))
+                remedy = _CHECK_OVS if isinstance(table, UserspaceConntrack) else ""
+                unreadable.update(Finding(table.component, cause, remedy, Severity.WARNING))
             else:
                 unreadable.update(None)

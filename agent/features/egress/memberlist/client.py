@@ -26,9 +26,9 @@ logger = log.get(__name__)
 _REMIND = 60.0  # minimum seconds between log messages about a missing key
 _NO_KEY = health.Finding(
     "memberlist",
-    "There is no key for the gossip between nodes, so none is known to be alive and this one takes no Egress "
-    "IP.",
-    "Check the log of antrea-controller, which puts a key into the Secret antrea-memberlist-keys.",
+    "The agent has no valid gossip key, so it knows of no live Node and takes no Egress IP.",
+    "If the agent logs that the key is invalid, delete the Secret antrea-memberlist-keys: antrea-controller "
+    "creates it again. Otherwise, read the log of antrea-controller.",
     health.Severity.WARNING,
 )
 
