@@ -6,6 +6,7 @@ The providing feature inherits from the interface. A later feature gets it with 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Protocol
@@ -19,6 +20,7 @@ from agent.core.cni.requests import Request
 from agent.core.conntrack.entries import Entry
 from agent.net.model import IPAddress, PolicyRule, ServiceName
 from apis.antrea import connectivity, pathmtu
+from apis.antrea.drops import DropReason
 from apiserver.diagnostics.bundles import SupportBundles
 
 
@@ -137,6 +139,14 @@ class RuleCounters(ABC):
     @abstractmethod
     def take_counts(self) -> list[tuple[PolicyRule, int, int]]:
         """Return the packets and bytes that each rule has matched since the last call."""
+
+
+class DropCounter(ABC):
+    """A feature that counts packets which neither a flow nor an nftables rule drops."""
+
+    @abstractmethod
+    def dropped(self) -> Counter[DropReason]:
+        """Return the totals since the agent started, without I/O."""
 
 
 class RoutedEncryption(ABC):

@@ -56,10 +56,27 @@ class DropReason(enum.StrEnum):
     UNREACHABLE_CLUSTER = "UnreachableCluster", 22, "No tunnel leads to the destination's member cluster."
     TRAFFIC_CONTROL = "TrafficControl", 23, "A TrafficControl redirects the packet to a port that is missing."
     # No flow drops these packets, so they have no code.
+    EGRESS_BANDWIDTH = "EgressBandwidth", 0, "The packet exceeds the bandwidth limit of its Egress."
+    PACKET_IN_LIMIT = (
+        "PacketInLimit",
+        0,
+        "A DNS response, fragment or IGMP message must pass through the agent, and exceeds its rate limit.",
+    )
+    FQDN_NOT_READY = (
+        "FQDNNotReady",
+        0,
+        "The agent cannot realize the Pod's fqdn rules for a DNS response in time, or cannot release it.",
+    )
+    LAYER7_REJECT = "Layer7Reject", 0, "Suricata resets the connection, as no layer 7 rule allows its data."
+    LAYER7_DROP = (
+        "Layer7Drop",
+        0,
+        "Suricata cannot inspect the packet, is overloaded, or has already rejected the connection.",
+    )
     PORT_MISSING = "PortMissing", 0, "The packet's output port is missing. Only Traceflow reports this."
     PORT_DOWN = "PortDown", 0, "The packet's output port is down. Only Traceflow reports this."
 
 
-COUNTED = tuple(reason for reason in DropReason if reason.code)
-BY_CODE = {reason.code: reason for reason in COUNTED}
+COUNTED = tuple(each for each in DropReason if each not in (DropReason.PORT_MISSING, DropReason.PORT_DOWN))
+BY_CODE = {reason.code: reason for reason in DropReason if reason.code}
 BY_WORD = {reason.value: reason for reason in DropReason}

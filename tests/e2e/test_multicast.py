@@ -15,12 +15,15 @@ from typing import Any
 import pytest
 import yaml
 
+from agent.features.multicast.flows import IGMP_BURST
 from agent.net.frame import checksum
+from apis.antrea.drops import DropReason
 from lab import apply, pods
 from lab.handle import Lab
 from tests.docs.pages import ROOT
 from tests.docs.reader import LabReader
 from tests.e2e.test_restarts import list_messages, wait_until_up
+from tests.support.drops import counted
 from tests.support.lab import command, running_lab
 from tests.support.multicast import (
     BLOCK_SOURCE,
@@ -391,6 +394,25 @@ def test_10000_joins_and_malformed_igmp_harm_no_other_pod(cluster: Cluster) -> N
         delivers_once(cluster.a, receiver)
     cluster.delete("/api/v1/namespaces/default/pods/greedy")
     wait_until(lambda: cluster.flows("node-1", "238.0.0.0/8"), equals=0)
+
+
+def test_igmp_messages_above_a_pods_rate_are_counted_as_dropped(cluster: Cluster) -> None:
+    (noisy,) = cluster.add_pods(noisy="node-3")
+    report = b"\x22\0" + checksum(b"\x22\0").to_bytes(2) + bytes(4)  # without records
+
+    def dropped_by_meters() -> int:
+        stats = cluster.run("node-3", "ovs-ofctl -O OpenFlow15 meter-stats br-int")
+        return sum(map(int, re.findall(r"0: packet_count:(\d+)", stats)))
+
+    def flood() -> int:
+        for _ in range(IGMP_BURST // 4):
+            raw.sendto(report, ("224.0.0.22", 0))
+        return dropped_by_meters()
+
+    with noisy.open(socket.SOCK_RAW, socket.IPPROTO_IGMP) as raw:
+        dropped = wait_until(flood, "the Pod's meter drops")
+    wait_until(lambda: counted(cluster.lab, "node-3")[DropReason.PACKET_IN_LIMIT] >= dropped)
+    cluster.delete("/api/v1/namespaces/default/pods/noisy")
 
 
 @pytest.mark.parametrize("mode", ["hybrid", "noEncap"])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Callable, Mapping
 
@@ -13,6 +12,7 @@ from agent.core.packets.audit_names import AuditNameResolver
 from agent.core.packets.auditfile import AuditFile
 from agent.core.packets.dns_interceptor import DNSInterceptor
 from agent.core.packets.fragments import Fragments
+from agent.core.packets.meter_drops import MeterDrops
 from agent.core.packets.policy import PolicyPackets
 from agent.core.packets.reject import Rejections
 from agent.core.packets.resolver import Resolver, Server
@@ -20,20 +20,17 @@ from agent.core.packets.services import ServiceRejecter
 from agent.core.policies.controller import PolicyController
 from agent.datapath.openflow.codec.events import PacketIn
 from agent.datapath.openflow.codec.fields import IN_PORT
-from agent.datapath.openflow.connection import OpenFlowError
 from agent.datapath.openflow.packetins import Category, PacketIns
 from agent.datapath.pipeline import tables as t
-from agent.datapath.pipeline.client import FlowProgrammer, ProgrammerError
+from agent.datapath.pipeline.client import FlowProgrammer
 from agent.datapath.pipeline.rule_info import RuleInfoCache
 from agent.net import dns
 from agent.net.model import IPAddress
-from runtime import log
+from apis.antrea.drops import DropReason
 from runtime.rotation import Rotation
 from runtime.tasks import Supervisor
 
-logger = log.get(__name__)
-
-METER_PERIOD = 30.0  # seconds between polls of the meters' drop counters
+_ORIGINALS = (Category.DNS, Category.FRAGMENT, Category.IGMP)  # the packet is lost with its packet-in
 
 
 class PacketHandling:
@@ -57,10 +54,9 @@ class PacketHandling:
     ) -> None:
         layout, node = programmer.layout, programmer.node
         self.packet_ins = packet_ins
-        self.dropped_by_meters: dict[int, int] = {}  # as of the last poll
         self._programmer = programmer
         self._file = file
-        self._general_meters = general_meters
+        self._meters = MeterDrops(programmer, general_meters)
         self._naming = AuditNameResolver(interfaces, policies.cache, remote, file.write)
         self._audit = AuditLog(layout.names, interfaces, told.get, self._naming, admit=file.admit)
         routing = t.L2_FORWARDING_CALC if node.external else t.L3_FORWARDING
@@ -103,24 +99,18 @@ class PacketHandling:
         supervisor.start("dns-questions", self._resolver.run)
         supervisor.start("packet-ins", self.packet_ins.run)
         if self._programmer.node.meters:
-            supervisor.start("meters", self._watch_meters)
+            supervisor.start("meters", self._meters.run)
 
-    async def _watch_meters(self) -> None:
-        last: dict[int, int] = {}
-        by_namespaces = Counter[int]()  # outlives their meters, which come and go
-        while True:
-            try:
-                counts = await self._programmer.dropped_by_meters()
-                for number, general in self._general_meters().items():
-                    count, before = counts.get(number, 0), last.get(number, 0)
-                    by_namespaces[general] += count - before if count >= before else count
-                last = counts
-                self.dropped_by_meters = {
-                    key: counts.get(key, 0) + by_namespaces[key] for key in (*counts, *by_namespaces)
-                }
-            except (ProgrammerError, OpenFlowError) as error:
-                logger.log(log.V(2), "The meters cannot be read at the moment: %s", error)
-            await asyncio.sleep(METER_PERIOD)
+    def dropped(self) -> Counter[DropReason]:
+        """Return the packets that meters, queues and the DNS interceptor have dropped, without copies."""
+        totals = self._meters.by_reason.copy()
+        totals[DropReason.PACKET_IN_LIMIT] += sum(self.packet_ins.dropped[each] for each in _ORIGINALS)
+        totals[DropReason.FQDN_NOT_READY] = self._answers.dropped
+        return totals
+
+    @property
+    def dropped_by_meters(self) -> dict[int, int]:
+        return self._meters.by_meter
 
     @property
     def lost_lines(self) -> int:

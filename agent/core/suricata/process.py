@@ -28,7 +28,9 @@ logger = log.get(__name__)
 PATIENCE = 60.0  # timeout in seconds for startup and for each command
 PATCHED = (8, 0, 9)  # older releases have known vulnerabilities
 NOBODY = 65534
-INLINE_OPTIONS = ("--reject-dev", OUTLET)
+# The counters are enabled here, because an agent restarts a Suricata whose configuration file differs.
+INLINE_OPTIONS = ("--reject-dev", OUTLET, "--set", "stats.enabled=yes", "--set", "stats.interval=2")
+_MAX_RESPONSE = 4 << 20  # bytes; the counters grow with the number of tenants
 _CAPABILITIES = "-all,+net_raw,+net_admin"
 _UNPRIVILEGED = (
     "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", "--no-new-privs",
@@ -236,7 +238,9 @@ async def attached(directory: Path) -> AsyncIterator[Suricata]:
     """Connect to a Suricata that another process runs. Raises SuricataError and OSError."""
     async with AsyncExitStack() as stack:
         home = _opened(stack, directory)
-        reader, writer = await asyncio.open_unix_connection(f"/proc/self/fd/{home}/{settings.SOCKET}")
+        reader, writer = await asyncio.open_unix_connection(
+            f"/proc/self/fd/{home}/{settings.SOCKET}", limit=_MAX_RESPONSE
+        )
         stack.callback(writer.close)
         suricata = Suricata(directory, reader, writer)
         await suricata.ask({"version": "0.2"})
@@ -280,7 +284,7 @@ async def _connect(
                 # Suricata 8 listens before its workers run, and deadlocks if it is given a tenant then.
                 if ready.is_set():
                     with suppress(FileNotFoundError, ConnectionRefusedError):
-                        return await asyncio.open_unix_connection(path)
+                        return await asyncio.open_unix_connection(path, limit=_MAX_RESPONSE)
                 await asyncio.sleep(0.05)
             raise SuricataError(f"Suricata does not start: {relay.result()}")
     raise SuricataError(f"Suricata has not started within {PATIENCE:g} s")

@@ -10,7 +10,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import MISS, NO_DROP, NORMAL, Builder
 from agent.datapath.pipeline.tables import ROOT_CLASSIFIER, Feature, Layout, PipelineKind
-from apis.antrea.drops import COUNTED, DropReason
+from apis.antrea.drops import BY_CODE, DropReason
 
 # Why a table drops the packets that no flow matches.
 _MISS_REASONS = {
@@ -49,5 +49,5 @@ def entry_flows(build: Builder) -> Iterator[Flow]:
             yield build.flow(table, MISS, goto=following)
     # The flow exporter has taken this denied packet, which is already counted.
     yield build.flow(t.OUTPUT, MISS + 1, r.OUTPUT.match(r.TO_CONTROLLER), do=(NO_DROP,))
-    for reason in COUNTED:
+    for reason in BY_CODE.values():
         yield Flow(build.key(t.DROPPED, NORMAL, r.DROP_REASON.match(reason.code)), build.cookie, b"")

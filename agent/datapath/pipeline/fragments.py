@@ -25,7 +25,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import LOW, NO_DROP, Builder
 from agent.datapath.pipeline.entry import families
-from agent.datapath.pipeline.packet_in_flows import POLICY_METER
+from agent.datapath.pipeline.packet_in_flows import FRAGMENT_METER
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.tables import Stage
 from agent.net.model import Direction
@@ -41,7 +41,7 @@ def fragment_flows(build: Builder, metered: bool) -> Iterator[Flow]:
     flow, again = build.flow, a.resubmit(build.layout.number(t.CONNTRACK_ZONE))
     asking = (
         r.OPENED.load(1),
-        *((a.meter(POLICY_METER),) if metered else ()),
+        *((a.meter(FRAGMENT_METER),) if metered else ()),
         a.controller(CONTROLLER_ID, bytes((Category.FRAGMENT,)), pause=True),
         again,
     )

@@ -34,6 +34,7 @@ DENIED_METER = 260  # not in upstream; the same for flow export
 GATEWAY_PROBE_METER = 261  # not in upstream; the same for probes of multi-cluster gateways
 DNS_COPY_METER = 262  # not in upstream, and not installed: it stands for the meters of DNS copies in metrics
 RESET_METER = 263  # not in upstream; for the packets of ended connections
+FRAGMENT_METER = 264  # not in upstream; for the fragments that the userspace datapath holds
 
 DNS_CONJUNCTION = 1  # no rule gets this id
 DNS_PRIORITY = ESTABLISHED + 1

@@ -23,7 +23,13 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.full_table import FullTable
 from agent.datapath.pipeline.ids import ConjunctionIds
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
-from agent.datapath.pipeline.packet_in_flows import DNS_METER, POLICY_METER, TRACEFLOW_METER, meter
+from agent.datapath.pipeline.packet_in_flows import (
+    DNS_METER,
+    FRAGMENT_METER,
+    POLICY_METER,
+    TRACEFLOW_METER,
+    meter,
+)
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.priorities import BASELINE, RULES, PrioritiesExhausted, RulePriorities
 from agent.datapath.pipeline.programmer import FlowProgrammer
@@ -78,8 +84,10 @@ class PolicyFlows:
         self._native: dict[str, PolicyRule] = {}  # the rules that have a precedence
         self._full: dict[str, FullTable] = {}  # tables that have run out of priorities, by name
         self.on_failures: Callable[[], None] = lambda: None  # ``failures`` may have changed, for any rule
-        numbers = (POLICY_METER, TRACEFLOW_METER, DNS_METER) if node.meters else ()
-        self._meters = [meter(number, packet_in_rate) for number in numbers]
+        numbers = [POLICY_METER, TRACEFLOW_METER, DNS_METER]
+        if node.userspace_datapath:
+            numbers.append(FRAGMENT_METER)
+        self._meters = [meter(number, packet_in_rate) for number in numbers if node.meters]
         self.namespace_meters: NamespaceMeters | None = None
         self.rule_info = RuleInfoCache()
         # Called for each enforced layer 7 rule with flows; with None once it is deleted or no longer layer 7.

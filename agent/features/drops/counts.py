@@ -15,9 +15,9 @@ from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.tables import DROPPED
 from agent.host.nft_drops import DropRule, read_counters
-from apis.antrea.drops import COUNTED, DropReason
+from apis.antrea.drops import BY_CODE, DropReason
 
-_BY_MATCH = {r.DROP_REASON.match(reason.code): reason for reason in COUNTED}
+_BY_MATCH = {r.DROP_REASON.match(code): reason for code, reason in BY_CODE.items()}
 
 
 class SwitchDrops:

@@ -10,6 +10,7 @@ from prometheus_client.registry import Collector
 
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.providers import DropCounter
 from agent.datapath.openflow.connection import OpenFlowError
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.drops.counts import HostDrops, SwitchDrops
@@ -25,8 +26,7 @@ PERIOD = 5.0  # seconds between readings
 _DROPPED = metrics.define(
     "counter",
     "antrea_agent_dropped_packets_total",
-    "Packets that this Node's flows and nftables rules dropped or rejected. The reason is a drop reason, "
-    "such as `PolicyIsolation`.",
+    "Packets that this Node dropped or rejected. The reason is a drop reason, such as `PolicyIsolation`.",
     "reason",
 )
 
@@ -45,6 +45,8 @@ class Drops(Feature, Collector):
 
     def collect(self) -> Iterable[Metric]:
         totals = self._switch.totals + self._host.totals
+        for feature in self.agent.every(DropCounter):
+            totals += feature.dropped()
         yield _DROPPED.samples((reason.value, totals[reason]) for reason in COUNTED)
 
     async def _poll_switch(self) -> None:

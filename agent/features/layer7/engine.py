@@ -25,6 +25,7 @@ from agent.core.suricata.process import (
 from agent.core.suricata.settings import EventLog
 from agent.core.suricata.signatures import without_rule
 from agent.datapath.ovs.database import DatabaseError
+from agent.features.layer7.drops import SuricataDrops
 from agent.features.layer7.health import check_version, not_running
 from agent.features.layer7.remote import RemoteSuricata
 from runtime import log
@@ -37,7 +38,7 @@ logger = log.get(__name__)
 
 STEADY = 15.0  # seconds for which Suricata must run to end an outage, so that a crash loop is one
 LOOK = 1.0  # seconds between health checks
-LOOK_AT_LINKS = 3.0
+LOOK_AT_LINKS = 3.0  # the same for its links and drop counters
 # Suricata passes connections whose tenant is gone. So a deleted rule's tenant first drops all traffic for
 # this many seconds, while the flows that redirect to it are removed.
 LINGER = 60.0
@@ -57,6 +58,7 @@ class Engine:
 
         ``on_change`` is called when a rule's status (see ``trouble``) may have changed.
         """
+        self.drops = SuricataDrops()
         self._directory = directory
         self._events = events
         self._prepare = prepare
@@ -159,6 +161,7 @@ class Engine:
             self._outage.update(None)
             self._wake.clear()
             await self._wake.wait()
+        self.drops.note_new_process()
         executable = await find()
         await self._prepare()
         first = {vlan: text for vlan, text in self._wanted.items() if vlan not in self._doubted}
@@ -185,6 +188,7 @@ class Engine:
             self._links_checked = time.monotonic()
             if not await self._intact():
                 raise SuricataError("Suricata's links were removed or set down, and are made again")
+            await self.drops.read(suricata)
         await asyncio.to_thread(self._events.trim)
 
     async def _retire(self, suricata: Suricata, closed: dict[int, float]) -> None:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 
 from agent.config.limits import SHARED_RESOURCES
 from agent.core.context import Agent
 from agent.core.feature import Feature
+from agent.core.providers import DropCounter
 from agent.core.suricata import links
+from apis.antrea.drops import DropReason
 from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
-class Layer7(Feature):
+class Layer7(Feature, DropCounter):
     gates = ("L7NetworkPolicy",)
 
     @classmethod
@@ -55,6 +58,9 @@ class Layer7(Feature):
 
     def findings(self) -> Iterable[Finding]:
         return self._engine.findings()
+
+    def dropped(self) -> Counter[DropReason]:
+        return self._engine.drops.totals
 
     def drop_stale_state(self) -> None:
         self._inspection.forget_unused()

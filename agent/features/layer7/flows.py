@@ -56,6 +56,8 @@ class Layer7Flows:
             yield from self._of_servers(version)
         for state in (r.L7_FOR_INGRESS, r.L7_FOR_EGRESS):
             yield self._flow(t.OUTPUT, _FIRST, r.L7_STATE.match(state), do=_to_suricata(NO_RULE))
+        # Suricata captures the resets that it sends, and passes a copy of each in the opposite direction.
+        yield self._flow(t.CLASSIFIER, NORMAL, m.in_port(TARGET_OFPORT), do=(NO_DROP,))
         # A client's first packet meets its rule before and after Suricata, and is logged once.
         again = (r.OUTPUT.match(r.TO_CONTROLLER), r.L7_STATE.match(r.L7_INSPECTED), r.DENIED.match(0))
         for table in (TABLES[Direction.EGRESS].native, TABLES[Direction.EGRESS].default):

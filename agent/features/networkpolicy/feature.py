@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from agent.config import Settings
 from agent.config.limits import SHARED_RESOURCES
 from agent.core.conntrack.entries import Entry
@@ -19,10 +21,11 @@ from agent.core.packets.podnames import PodNames
 from agent.core.policies import isolation
 from agent.core.policies.fallback import SUFFIX
 from agent.core.policies.wire import rule_of
-from agent.core.providers import PolicyBypass, ServiceProxy
+from agent.core.providers import DropCounter, PolicyBypass, ServiceProxy
 from agent.datapath.pipeline.namespace_meters import NamespaceMeters
 from agent.features.networkpolicy.metrics import AgentCollector
 from agent.net.model import ServiceName
+from apis.antrea.drops import DropReason
 from runtime import log
 from runtime.tasks import Supervisor
 
@@ -33,7 +36,7 @@ logger = log.get(__name__)
 UPSTREAM_IDS = 1 << 24
 
 
-class NetworkPolicies(Feature):
+class NetworkPolicies(Feature, DropCounter):
     """Network policy enforcement. Always enabled, because Kubernetes NetworkPolicies need no gate."""
 
     gates = ("AntreaPolicy", "NodeNetworkPolicy")
@@ -114,6 +117,9 @@ class NetworkPolicies(Feature):
         self._switch.policies.rule_listeners.append(denied.note_rule)
         self._switch.programmer.before_sending(denied.publish)
         self._policies.reassignment_listeners.append(denied.note_reassigned)
+
+    def dropped(self) -> Counter[DropReason]:
+        return self._packets.dropped()
 
     def _has_stale_rules(self) -> bool:
         return bool(self._switch.programmer.unclaimed_conjunctions()) or self.agent.rules.has_outdated_peers

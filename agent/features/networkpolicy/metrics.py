@@ -15,6 +15,7 @@ from agent.datapath.pipeline.packet_in_flows import (
     DENIED_METER,
     DNS_COPY_METER,
     DNS_METER,
+    FRAGMENT_METER,
     POLICY_METER,
     RESET_METER,
     STAGED_METER,
@@ -32,6 +33,7 @@ METER_NAMES = {
     RESET_METER: "PacketInMeterConnectionReset",
     DNS_METER: "PacketInMeterDNSInterception",
     DNS_COPY_METER: "PacketInMeterDomainNames",
+    FRAGMENT_METER: "PacketInMeterFragments",
 }
 
 _CONNECTED = metrics.define(

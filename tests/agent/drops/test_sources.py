@@ -75,5 +75,5 @@ def test_drop_without_reason_is_found(source: str) -> None:
 def test_every_reason_is_used_and_has_its_own_code() -> None:
     text = "".join(SOURCES.values())
     assert [reason for reason in COUNTED if f"DropReason.{reason.name}" not in text] == []
-    assert len(BY_CODE) == len(COUNTED)
+    assert len(BY_CODE) == sum(bool(reason.code) for reason in COUNTED)
     assert set(BY_CODE) <= set(range(1, 256))

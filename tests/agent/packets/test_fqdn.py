@@ -24,6 +24,7 @@ from agent.datapath.pipeline.namespace_meters import NamespaceMeters
 from agent.features.flowexport.dns_copies import DNSCopies
 from agent.features.flowexport.domain_names import DomainNames
 from agent.net import dns
+from apis.antrea.drops import DropReason
 from runtime.tasks import Supervisor
 from tests.agent.packets import dnsserver
 from tests.agent.packets.conftest import HandlingAgent
@@ -213,6 +214,7 @@ async def test_an_answer_waits_for_a_switch_that_is_behind(
         patch.setattr("agent.core.packets.dns_interceptor.PATIENCE", 2)
         with pytest.raises(TimeoutError):
             await asyncio.to_thread(look_up, pod, server, "www.example.com", timeout=3)
+        await eventually(lambda: +agent.packets.dropped(), equals={DropReason.FQDN_NOT_READY: 1})
     assert await agent.controller.readiness.wait_realized(stretched(10))
     assert await asyncio.to_thread(look_up, pod, server, "www.example.com") == {ALLOWED}
     assert await asyncio.to_thread(first_packet_passes, pod, ALLOWED)

@@ -64,7 +64,7 @@ async def test_a_flood_fills_only_the_meter_of_its_namespace(
     [flooded] = [number for number, count in dropped.items() if count > max(dropped.values()) / 10]
     assert flooded in meters.general_meters()
     await agent.set()
-    assert set(await agent.programmer.dropped_by_meters()) == {256, 257, 258}
+    assert set(await agent.programmer.dropped_by_meters()) == {256, 257, 258, 264}
 
 
 @pytest.mark.lab
