@@ -144,6 +144,9 @@ class GatewayFlows:
         yield flow(t.FROM_PEER, NORMAL, _IP, direct, _TO_TUNNEL, do=self._forward)
         yield flow(t.FROM_PEER, NORMAL, direct, r.TO_LOCAL_POD.match(1), do=(self._to_conntrack,))
         yield self._build.drop(DropReason.NO_DESTINATION, t.FROM_PEER, MISS)
+        last_hop = _IP, m.exact(f.IP_TTL, 1)  # forwarded packets skip L3DecTTL
+        for table, *match in (t.FROM_PEER, direct, _TO_TUNNEL), (t.FROM_NODE, _TO_CLUSTER):
+            yield self._build.drop(DropReason.TTL_EXPIRED, table, NORMAL + 1, *last_hop, *match)
         # OVS does not output to the input port. Hiding it keeps other features' Output flows effective.
         again = (a.set_field(f.IN_PORT_16, a.LOCAL & 0xFFFF), self._resubmit(t.OUTPUT))
         transit = (self._tunnel, r.CROSS_CLUSTER.match(1), r.OUTPUT.match(r.TO_PORT))

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from agent.net.frame import frame
+from apis.antrea.drops import DropReason
 from client.resources import SERVICES
 from lab.inventory import LabPod
 from lab.nodes import netns
@@ -20,6 +21,7 @@ from tests.docs.reader import LabReader
 from tests.e2e.multicluster import traffic
 from tests.e2e.multicluster.testbed import Bed
 from tests.e2e.multicluster.traffic import NODES, PORT, Connection
+from tests.support.drops import counted
 from tests.support.pathmtu import narrowed, wait_for_status
 from tests.support.waiting import eventually
 
@@ -107,6 +109,19 @@ class TestGateways:
         await traffic.use_one_gateway(bed)
         east, west = await start_pods(bed, 1, "east"), await start_pods(bed, 2, "west")
         await check_direct_path(bed, east, west)
+
+    async def test_gateways_count_packets_whose_ttl_runs_out(self, bed: Bed) -> None:
+        await traffic.use_one_gateway(bed)
+        client, server = await bed.pod(1, "client", "node-2"), await bed.pod(2, "web", "node-2")
+        await bed.expect(client, server)
+        sender = traffic.udp_socket(bed, client.netns)
+        for ttl, lab in (2, bed.lab(1)), (3, bed.lab(2)):
+            before = counted(lab, "node-1")[DropReason.TTL_EXPIRED]
+            sender.setsockopt(socket.SOL_IP, socket.IP_TTL, ttl)
+            sender.sendto(b"x", (server.ips[0], PORT))
+            await eventually(
+                lambda lab=lab: counted(lab, "node-1")[DropReason.TTL_EXPIRED], equals=before + 1
+            )
 
     async def test_status_names_the_mtu_of_a_narrow_link_and_no_gateway_fails(self, bed: Bed) -> None:
         lab = bed.lab(2)
