@@ -73,6 +73,7 @@ async def test_failing_conntrack_polls_are_reported_until_ovs_restarts(lab: Lab)
         [cause] = await eventually(partial(warnings, component), timeout=TIMEOUT)
         assert cause.startswith(subject)
         assert f"{control_socket(lab)}: No such file or directory" in cause
+    assert await published(lab, NODE, "ovsdb") == [], "only the version of Open vSwitch is unknown"
     assert "restart Open vSwitch" in antctl(lab, "status", "-o", "json")
     lab.kill(f"{NODE}/ovs-vswitchd")
     for component in polls:
