@@ -33,7 +33,6 @@ METER_NAMES = {
     RESET_METER: "PacketInMeterConnectionReset",
     DNS_METER: "PacketInMeterDNSInterception",
     DNS_COPY_METER: "PacketInMeterDomainNames",
-    FRAGMENT_METER: "PacketInMeterFragments",
 }
 
 _CONNECTED = metrics.define(
@@ -138,6 +137,7 @@ class AgentCollector(Collector):
         yield _NAMES.sample(len(self._policies.cache.namespace_names))
         yield _EVICTIONS.samples(self._policies.names.evicted.items())
         drops = dict.fromkeys((POLICY_METER, TRACEFLOW_METER, DNS_METER), 0) | self._packets.dropped_by_meters
+        drops[POLICY_METER] += drops.get(FRAGMENT_METER, 0)  # released as one series
         yield _METER_DROPS.samples((METER_NAMES[each], drops[each]) for each in drops if each in METER_NAMES)
 
     def describe(self) -> Iterable[Metric]:
