@@ -6,9 +6,9 @@ import json
 import re
 from typing import Any
 
-_ESCAPES = str.maketrans(
-    {"<": "\\u003c", ">": "\\u003e", "&": "\\u0026", "\u2028": "\\u2028", "\u2029": "\\u2029"}
-)
+# Characters that json.dumps keeps, although terminals obey them or YAML does not read them as text.
+_UNSAFE = {code: f"\\u{code:04x}" for code in (*range(0x7F, 0xA0), 0x2028, 0x2029, 0xFFFE, 0xFFFF)}
+_ESCAPES = _UNSAFE | {ord(each): f"\\u{ord(each):04x}" for each in "<>&"}
 
 
 def to_json(value: Any) -> str:
@@ -76,7 +76,7 @@ def _block(value: Any) -> list[str]:
             lines.append(f"- {first}")
             lines += [f"  {line}" if line else line for line in rest]
         return lines
-    if isinstance(value, str) and "\n" in value:
+    if _is_literal(value):
         first, *rest = _literal(value)
         return [first, *(f"  {line}" if line else line for line in rest)]
     return [_scalar(value)]
@@ -85,10 +85,15 @@ def _block(value: Any) -> list[str]:
 def _entry(head: str, value: Any) -> list[str]:
     if isinstance(value, (dict, list)) and value:
         return [head, *(f"  {line}" if line else line for line in _block(value))]
-    if isinstance(value, str) and "\n" in value:
+    if _is_literal(value):
         first, *rest = _literal(value)
         return [f"{head} {first}", *(f"  {line}" if line else line for line in rest)]
     return [f"{head} {_scalar(value)}"]
+
+
+def _is_literal(value: Any) -> bool:
+    """Return whether the value is a multi-line string that needs no escapes, which a block cannot have."""
+    return isinstance(value, str) and "\n" in value and set(_CONTROL.findall(value)) <= {"\n", "\t"}
 
 
 def _literal(text: str) -> list[str]:
@@ -111,7 +116,7 @@ _RESOLVES = re.compile(
     | [-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?"""
 )
 _NOT_PLAIN = re.compile(r"^[-?:,\[\]{}#&*!|>'\"%@` ]|: |:$| #|\s$|[\t\x00-\x1f\x7f]")
-_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+_CONTROL = re.compile(rf"[\x00-\x1f{''.join(map(chr, _UNSAFE))}]")
 
 
 def _scalar(value: Any) -> str:
@@ -124,7 +129,7 @@ def _scalar(value: Any) -> str:
     if not isinstance(value, str):
         return repr(value) if isinstance(value, float) else str(value)
     if value == "" or _RESOLVES.fullmatch(value) or _CONTROL.search(value):
-        return json.dumps(value, ensure_ascii=False)
+        return json.dumps(value, ensure_ascii=False).translate(_UNSAFE)
     if _NOT_PLAIN.search(value) and not re.match(r"[-?:][^\s]", value):
         return "'" + value.replace("'", "''") + "'"
     return value

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 import yaml
 from hypothesis import example, given, settings
@@ -109,6 +111,14 @@ JSON = st.recursive(
 @example({"0_.": None, "-0x1": None, ".1_0": None})
 def test_yaml_reads_back_as_what_was_written(value: object) -> None:
     assert yaml.safe_load(to_yaml(value)) == value
+
+
+@pytest.mark.parametrize("text", ["a\x1b[2J\nb", "a\r\nb", "a\x9b2J", "a\x7f", "a\x85b", "a\u2028b\n"])
+def test_control_characters_are_escaped_in_json_and_yaml(text: str) -> None:
+    value = {"reason": text, "reasons": [text]}
+    for write, read in (to_json, json.loads), (to_yaml, yaml.safe_load):
+        assert write(value).replace("\n", "").isprintable()
+        assert read(write(value)) == value
 
 
 def test_yaml_keys_are_in_natural_order_and_blocks_indented() -> None:
