@@ -93,6 +93,13 @@ def set_state(ipr: IPRoute, host_name: str, state: Literal["up", "down"]) -> Non
     _change(ipr, "set", host_name, state=state)
 
 
+def rename(ipr: IPRoute, host_name: str, new_name: str) -> None:
+    """Rename a host end, which is up afterwards. Raises LinkNotFound."""
+    index = link_index(ipr, host_name)
+    ipr.link("set", index=index, state="down")  # kernels before 6.2 rename only such a link
+    ipr.link("set", index=index, ifname=new_name, state="up")
+
+
 def _change(ipr: IPRoute, command: str, host_name: str, **attributes: str) -> bool:
     try:
         ipr.link(command, index=link_index(ipr, host_name), **attributes)

@@ -9,6 +9,7 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from functools import partial
+from pathlib import Path
 
 import pytest
 
@@ -88,10 +89,16 @@ class Bed(ServiceLab):
             stream.stop()
         assert stream.leaks() == []
 
+    @property
+    def saved(self) -> Path:
+        return self.lab.directory.node(NODE).run / "pod-ports.json"
+
+    async def is_saved(self) -> None:
+        await eventually(lambda: self.port in self.saved.read_text(), ignoring=FileNotFoundError)
+
     @asynccontextmanager
     async def agent_down(self) -> AsyncIterator[None]:
-        saved = self.lab.directory.node(NODE).run / "pod-ports.json"
-        await eventually(lambda: self.port in saved.read_text(), ignoring=FileNotFoundError)
+        await self.is_saved()
         await asyncio.to_thread(self.lab.stop_process, AGENT)
         async with self.new_agent(NODE):
             try:
@@ -212,12 +219,29 @@ async def test_damage_while_the_agent_is_down_is_repaired(bed: Bed, damage: str)
         await bed.is_restored(rows)
 
 
+@pytest.mark.parametrize(
+    "step",
+    [
+        "{in_pod} ip link show eth0",  # the new pair has no addresses yet
+        "! ovs-vsctl port-to-br {port} || ip link show {port}",  # the old port is closed
+    ],
+    ids=["created", "closed"],
+)
+async def test_a_repair_is_finished_after_the_agent_is_killed_in_it(bed: Bed, step: str) -> None:
+    rows, pid = await bed.rows(), bed.lab.process(AGENT)["pid"]
+    await bed.is_saved()
+    async with bed.stranger_stays_out():
+        async with bed.new_agent(NODE):
+            await bed.run(f"ip link delete {{port}}; until {step}; do :; done; kill -KILL {pid}")
+        await bed.is_restored(rows)
+
+
 async def test_a_damaged_copy_of_the_ports_is_replaced(bed: Bed) -> None:
-    saved, rows = bed.lab.directory.node(NODE).run / "pod-ports.json", await bed.rows()
+    rows = await bed.rows()
     async with bed.agent_down():
-        saved.write_text("{")
+        bed.saved.write_text("{")
     await bed.is_restored(rows)
-    await eventually(lambda: bed.port in saved.read_text())
+    await bed.is_saved()
 
 
 async def test_ports_are_restored_while_vswitchd_is_down(bed: Bed) -> None:

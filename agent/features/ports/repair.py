@@ -45,12 +45,16 @@ class SandboxEnded(Exception):
 ERRORS = (RepairFailed, DatabaseError, LookupError, OSError)
 
 
+def draft_name(name: str) -> str:
+    """Return the name of a recreated host end until it is ready. CNI DEL finds it by the same suffix."""
+    return f"_{name[1:]}"
+
+
 class PortRepair:
     """Calls for one port must not overlap with each other or with its CNI DEL. Methods raise ERRORS."""
 
     def __init__(self, agent: Agent) -> None:
         self._agent, self._bridge, self._host = agent, agent.switch.bridge, agent.host
-        self._new_devices: set[str] = set()  # their ports still read the deleted device
 
     async def restore(self, desired: DesiredPort) -> None:
         """Restore the device and the rows, without waiting for vswitchd. Also raises SandboxEnded."""
@@ -59,7 +63,6 @@ class PortRepair:
             await self._restore_veth(desired.pod)
         if await self._must_reopen(desired):
             await close_port(bridge, name)
-        self._new_devices.discard(name)
         if not desired.is_realized(bridge, bridge.port(name)):
             await bridge.database.transact(desired.command(bridge))
             logger.info("Restoring the %s", desired.title)
@@ -92,7 +95,7 @@ class PortRepair:
         """Return whether the port exists, and has a fault that vswitchd cannot correct in place."""
         if (port := self._bridge.port(desired.name)) is None:
             return False
-        if desired.name in self._new_devices or port.ofport < 0:
+        if port.ofport < 0:
             return True
         if desired.kind == TUNNEL:
             return not self._bridge.database.has_columns("Interface", desired.name, desired.columns)
@@ -110,26 +113,27 @@ class PortRepair:
             logger.warning("The device %s of Pod %s/%s was down, and is up again", pod.name, *pod.key)
 
     async def _recreate_veth(self, pod: PodInterface) -> None:
-        node = self._agent.node
+        """The pair gets its name last, so that the next agent starts over if this one is killed."""
+        node, draft = self._agent.node, draft_name(pod.name)
         if node.traffic_mode.chained:  # the primary plugin owns the pair
             raise SandboxEnded
         await self.require_sandbox(pod)
         if _OF_PROCESS.search(pod.netns):  # the process ID may have been reused
             raise RepairFailed("its veth pair is gone, and its network namespace cannot be identified")
-        self._new_devices.add(pod.name)
         try:
             await self._host.run(
-                lambda ipr: veth.create_pair(ipr, pod.name, pod.ifname, pod.netns, pod.mac, node.mtu)
+                lambda ipr: veth.create_pair(ipr, draft, pod.ifname, pod.netns, pod.mac, node.mtu)
             )
             await self._host.run(partial(self._configure, pod), pod.netns)
         except (NetworkNamespaceGone, LookupError, OSError) as error:
-            await self._host.run(partial(veth.delete, host_name=pod.name))  # the next attempt starts over
-            self._new_devices.discard(pod.name)
+            await self._host.run(partial(veth.delete, host_name=draft))
             await self.require_sandbox(pod)
             problem = "its veth pair is gone and cannot be recreated"
             if isinstance(error, FileExistsError):
                 raise ChangedByPod(f"{problem}: the Pod has another {pod.ifname}") from error
             raise RepairFailed(f"{problem}: {error}") from error
+        await close_port(self._bridge, pod.name)  # it would keep reading the deleted device
+        await self._host.run(partial(veth.rename, host_name=draft, new_name=pod.name))
 
     def _configure(self, pod: PodInterface, ipr: IPRoute) -> None:
         node = self._agent.node
