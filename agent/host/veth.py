@@ -111,6 +111,12 @@ def _change(ipr: IPRoute, command: str, host_name: str, **attributes: str) -> bo
     return True
 
 
+def is_host_end(ipr: IPRoute, name: str) -> bool:
+    """Return whether a device exists and is the host end of one of the agent's veth pairs."""
+    links = (link for index in ipr.link_lookup(ifname=name) for link in ipr.get_links(index))
+    return any(link.get(("linkinfo", "kind")) == "veth" and link.get("group") == HOST_ENDS for link in links)
+
+
 def find_by_suffix(ipr: IPRoute, suffix: str) -> list[str]:
     """Return the host ends whose name ends in ``-suffix``, for a CNI DEL that lacks the Pod's name."""
     found = []

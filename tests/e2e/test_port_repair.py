@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from agent.core.statefile import StateFile
+from agent.features.ports.saved import SavedPort
 from client.resources import GROUP_EVENTS, PODS
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
@@ -304,6 +306,29 @@ async def test_a_pod_that_is_lost_while_the_agent_is_down_is_reported_until_it_i
     await eventually(has_event)
     await bed.delete_pod()
     await bed.status_passes()
+
+
+async def test_a_lost_pod_is_forgotten_although_its_network_namespace_stays(bed: Bed) -> None:
+    async with bed.agent_down():
+        await bed.run("ovs-vsctl del-port {port}; ip link delete {port}")
+        file = StateFile(bed.saved, SavedPort)
+        ports = {each.name: each for each in await file.load()}
+        ports[bed.port].external_ids["net-ns"] = bed.namespace("client")  # as if a process ID were reused
+        await file.save(lambda: list(ports.values()))
+    assert bed.port in bed.saved.read_text()
+    await bed.delete_pod()
+    await eventually(lambda: bed.port not in bed.saved.read_text())
+    await eventually(partial(published, bed.lab, NODE, "ports"), equals=[])
+
+
+async def test_another_device_with_the_name_of_a_saved_port_is_left_alone(bed: Bed) -> None:
+    async with bed.agent_down():
+        await bed.run("ovs-vsctl del-port {port}; ip link delete {port}; ip link add {port} type bridge")
+    try:
+        assert bed.port not in await bed.run("ovs-vsctl show")
+        await bed.delete_pod()
+    finally:
+        await bed.run("ip link delete {port}")  # fails if the agent has deleted it
 
 
 async def test_a_pod_that_ends_during_repairs_leaves_nothing_behind(bed: Bed) -> None:

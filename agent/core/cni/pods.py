@@ -54,6 +54,12 @@ _decode_list = msgspec.json.Decoder(_List).decode
 _decode_pod = msgspec.json.Decoder(_Pod).decode
 
 
+def uid_unless_ended(raw: bytes | msgspec.Raw) -> str | None:
+    """Decode a Pod for an ``Informer`` that keeps the UIDs of running Pods."""
+    pod = _decode_pod(raw)
+    return None if pod.status.has_ended else pod.metadata.uid
+
+
 async def list_local_pods(client: RestClient, node: str) -> list[LocalPod] | None:
     """Return the Node's Pods, except hostNetwork Pods.
 

@@ -10,9 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-import msgspec
-
-from agent.core.cni.pods import list_local_pods
+from agent.core.cni.pods import list_local_pods, uid_unless_ended
 from agent.core.cni.recovery import gone
 from agent.core.context import Agent
 from agent.core.interfaces import InterfaceChange
@@ -24,8 +22,6 @@ from agent.datapath.pipeline.results import ProgrammerError
 from agent.net.model import PodInterface
 from apis.antrea.drops import DropReason
 from apis.controlplane.holds import Checkpoint, EndedPod
-from apis.kubernetes.core import PodStatus
-from apis.kubernetes.meta import IdentityMeta
 from client.informer import Informer
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
@@ -33,21 +29,11 @@ from runtime.workqueue import ReconcileLoop, Retry
 _PRIORITY = HIGH + 200  # above all routes
 
 
-class _Pod(msgspec.Struct):
-    metadata: IdentityMeta
-    status: PodStatus = msgspec.field(default_factory=PodStatus)
-
-
-def _uid_unless_ended(raw: bytes | msgspec.Raw) -> str | None:
-    pod = msgspec.json.decode(raw, type=_Pod)
-    return None if pod.status.has_ended else pod.metadata.uid
-
-
 class DeletedPods:
     def __init__(self, agent: Agent) -> None:
         self._agent, self._programmer = agent, agent.switch.programmer
         self._adopted = list(agent.interfaces)  # their Pods can be deleted before the watch begins
-        self._uids = Informer("Pod", _uid_unless_ended)
+        self._uids = Informer("Pod", uid_unless_ended)
         self._loop = ReconcileLoop("deleted-pods", self._reconcile, expected=(ProgrammerError,))
         self._uids.on_object(self._on_pod)
         self._uids.on_change(self._loop.trigger_now)

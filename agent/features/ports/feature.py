@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from functools import partial
 
+from agent.core.cni.mirrorpods import is_static
+from agent.core.cni.pods import uid_unless_ended
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import CNIProvider
@@ -18,6 +20,8 @@ from agent.features.ports.saved import SavedPorts
 from agent.features.ports.switchports import keep_ports_enabled
 from agent.host.hostwatch import HostSubscription
 from agent.host.linkstates import LinkState, link_states
+from agent.net.model import PodInterface
+from client.informer import Informer
 from runtime import health, log
 from runtime.pace import paced
 from runtime.tasks import Supervisor
@@ -46,6 +50,7 @@ class Ports(Feature):
         self._queue: WorkQueue[str] = WorkQueue(self._reconcile, name="port-repair")
         self._watch = HostSubscription(self._loop.trigger)
         self._gateway_index = 0
+        self._uids = Informer("Pod", uid_unless_ended)
 
     async def restore(self) -> None:
         if not self.agent.node.traffic_mode.chained:  # there, EarlyPods attaches Pods that have no port
@@ -65,6 +70,8 @@ class Ports(Feature):
         if not agent.node.traffic_mode.chained:
             agent.interfaces.subscribe(lambda _: self._saved.loop.trigger())
             supervisor.start("saved-pod-ports", self._saved.loop.run)
+        if self._saved.lost:
+            agent.local_pods.add(self._uids)
         for name in self._saved.lost:
             self._queue.add(name)
 
@@ -140,9 +147,18 @@ class Ports(Feature):
 
     async def _restore(self, port: DesiredPort) -> None:
         if port.pod is not None and port.name not in self.agent.interfaces:
-            if self.agent.interfaces.for_pod(*port.pod.key):  # the Pod has a new sandbox
+            if self._is_replaced_or_ended(port.pod):
                 raise SandboxEnded
             await self._repair.require_sandbox(port.pod)
             raise RepairFailed("it was lost while the agent was down, and only a new Pod can replace it")
         await self._repair.restore(port)
         await self._repair.wait_open(port)
+
+    def _is_replaced_or_ended(self, lost: PodInterface) -> bool:
+        """A network namespace can outlive its Pod, and a path in /proc can lead to another one."""
+        if self.agent.interfaces.for_pod(*lost.key):  # the Pod has a new sandbox
+            return True
+        if not self._uids.synced or is_static(lost.pod_uid):  # a static Pod outlives its mirror Pod
+            return False
+        uid = self._uids.objects.get("/".join(lost.key))
+        return uid is None or lost.pod_uid not in ("", uid)

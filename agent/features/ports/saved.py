@@ -15,6 +15,7 @@ from agent.core.statefile import StateFile
 from agent.datapath.ovs.ports import Port, container_external_ids, pod_interface
 from agent.features.ports.desired import DesiredPort
 from agent.features.ports.repair import ERRORS, PortRepair, SandboxEnded, draft_name
+from agent.host import veth
 from agent.host.linkstates import link_states
 from agent.net.model import PodInterface
 from runtime import log
@@ -50,8 +51,7 @@ class SavedPorts:
         """
         saved = await self._load()
         recorded = {pod.name: pod for pod in self._bridge.pod_interfaces()}
-        names = [*(saved | recorded), *map(draft_name, saved)]
-        devices = await self._agent.host.call(partial(link_states, names))
+        devices = await self._agent.host.call(partial(link_states, recorded))
         numbers = {port.ofport for port in self._bridge.ports() if port.name not in saved.keys() - recorded}
         addresses = {ip for pod in recorded.values() for ip in pod.ips}
         for name, pod in (saved | recorded).items():
@@ -60,12 +60,16 @@ class SavedPorts:
             if name in recorded:
                 if pod.ofport <= 0 and name in saved and saved[name].ofport not in numbers:
                     pod = replace(pod, ofport=saved[name].ofport)
-            elif devices.keys().isdisjoint((name, draft_name(name))) or not addresses.isdisjoint(pod.ips):
+            elif not await self._has_veth(name) or not addresses.isdisjoint(pod.ips):
                 self.lost[name] = pod
                 continue
             elif pod.ofport in numbers:
                 pod = replace(pod, ofport=0)
             await self._put_back(pod)
+
+    async def _has_veth(self, name: str) -> bool:
+        names = name, draft_name(name)
+        return await self._agent.host.run(lambda ipr: any(veth.is_host_end(ipr, each) for each in names))
 
     async def _put_back(self, pod: PodInterface) -> None:
         try:
