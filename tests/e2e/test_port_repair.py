@@ -246,6 +246,21 @@ async def test_a_damaged_copy_of_the_ports_is_replaced(bed: Bed) -> None:
     await bed.is_saved()
 
 
+async def test_a_copy_that_cannot_be_written_is_a_warning_until_it_can(bed: Bed) -> None:
+    findings = partial(published, bed.lab, NODE, "ports")
+    async with bed.agent_down():
+        bed.saved.unlink()
+        bed.saved.mkdir()
+    try:
+        [(severity, cause)] = await eventually(findings)
+    finally:
+        bed.saved.rmdir()
+    assert severity == "warning"
+    assert f"cannot write {bed.saved}: Is a directory" in cause
+    await eventually(findings, equals=[])
+    await bed.is_saved()
+
+
 async def test_ports_are_restored_while_vswitchd_is_down(bed: Bed) -> None:
     rows = await bed.rows()
     async with bed.stranger_stays_out():

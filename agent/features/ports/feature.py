@@ -79,7 +79,7 @@ class Ports(Feature):
         self._loop.trigger_now()
 
     def findings(self) -> Iterable[health.Finding]:
-        return self._report.findings()
+        return (*self._report.findings(), *self._saved.findings())
 
     def _desired(self) -> list[DesiredPort]:
         return [*self._node_ports.values(), *map(DesiredPort.of_pod, self.agent.interfaces)]

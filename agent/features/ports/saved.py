@@ -5,6 +5,7 @@ A port's external_ids are otherwise the only record of a Pod's interface.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
@@ -15,10 +16,12 @@ from agent.core.statefile import StateFile
 from agent.datapath.ovs.ports import Port, container_external_ids, pod_interface
 from agent.features.ports.desired import DesiredPort
 from agent.features.ports.repair import ERRORS, PortRepair, SandboxEnded, draft_name
+from agent.features.ports.report import COMPONENT
 from agent.host import veth
 from agent.host.linkstates import link_states
 from agent.net.model import PodInterface
 from runtime import log
+from runtime.health import Finding, Severity
 from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
@@ -39,7 +42,7 @@ class SavedPorts:
     def __init__(self, agent: Agent, repair: PortRepair) -> None:
         self._agent, self._bridge, self._repair = agent, agent.switch.bridge, repair
         self._file = StateFile(agent.settings.run_dir / FILE, SavedPort)
-        self._write_failed = False
+        self._write_error = ""
         self.lost: dict[str, PodInterface] = {}
         self.loop = ReconcileLoop("saved-pod-ports", self._save, cooldown=0.5)
 
@@ -99,9 +102,19 @@ class SavedPorts:
         try:
             await self._file.save(current)
         except OSError as error:  # Pods work without the copy
-            if not self._write_failed:
+            if not self._write_error:
                 logger.warning("Failed to write %s: %s", self._file.path, error)
-            self._write_failed = True
+            self._write_error = error.strerror or str(error)
             return RETRY
-        self._write_failed = False
+        self._write_error = ""
         return None
+
+    def findings(self) -> Iterator[Finding]:
+        if self._write_error:
+            yield Finding(
+                COMPONENT,
+                f"The agent cannot write {self._file.path}: {self._write_error}. "
+                "It may not restore a Pod's port that is removed while it is down.",
+                "Free space on that file system, or make it writable.",
+                Severity.WARNING,
+            )
