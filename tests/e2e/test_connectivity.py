@@ -19,7 +19,7 @@ from lab.handle import Lab
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support import release
 from tests.support.connectivity import dropping, probed_nodes, status, wait_until_all_pass
-from tests.support.lab import running_lab
+from tests.support.lab import agent_get, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.waiting import eventually, wait_until
@@ -83,6 +83,24 @@ async def test_a_pods_packet_to_the_probe_port_is_ordinary_traffic(lab: Lab) -> 
                 sender.bind(("", PROBE_REPLY_PORT))
                 sender.sendto(b"from a Pod", (gateway, PROBE_PORT))
                 assert host.recv(100) == b"from a Pod"
+
+
+def test_a_nodes_flood_of_false_replies_displaces_no_reply(lab: Lab) -> None:
+    def count(what: str) -> float:
+        pattern = rf'^antrea_agent_packet_ins_{what}_total{{category="node_probe"}} (.*)'
+        return sum(map(float, re.findall(pattern, agent_get(lab, "node-3", "/metrics"), re.MULTILINE)))
+
+    def flood() -> float:
+        for _ in range(500):
+            sender.sendto(bytes(24), ("10.10.3.1", PROBE_REPLY_PORT))
+        return count("received")
+
+    with inside(str(lab.node_netns("node-1"))), socket.socket(type=socket.SOCK_DGRAM) as sender:
+        sender.bind(("10.10.1.1", PROBE_PORT))
+        enough = count("received") + 2000
+        wait_until(lambda: flood() > enough)
+    assert count("dropped") == 0
+    wait_until_all_pass(lab, 3, PATHS)
 
 
 async def test_policies_firewalls_and_restarts_raise_no_alarm(lab: Lab) -> None:

@@ -86,6 +86,7 @@ class PacketIns:
         self.dropped: Counter[int] = Counter()  # by category
         self.malformed = 0
         self._queues: dict[int, _Queue] = {}
+        self._unqueued: dict[int, Handler] = {}
         self._work = asyncio.Event()
         self._complained = -COMPLAIN
 
@@ -94,15 +95,15 @@ class PacketIns:
         category: Category,
         handler: Handler,
         namespace_of: Callable[[PacketIn], str] = labelled_namespace,
-        rate: int | None = None,
     ) -> None:
-        """Register a category's handler. It must be fast, and may raise ValueError for a malformed packet.
-
-        ``rate`` replaces the configured limit.
-        """
+        """Register a category's handler. It must be fast, and may raise ValueError for a malformed packet."""
         self._queues[category] = _Queue(
-            handler, namespace_of, PacketQueue(rate or self.rate, self._namespace_percent)
+            handler, namespace_of, PacketQueue(self.rate, self._namespace_percent)
         )
+
+    def on_arrival(self, category: Category, handler: Handler) -> None:
+        """Register a handler that costs less than queuing, and never raises. It gets every packet at once."""
+        self._unqueued[category] = handler
 
     def usage(self) -> Usage:
         """Return the bytes in the fullest queue."""
@@ -118,6 +119,10 @@ class PacketIns:
         """Queue a packet-in for its handler, or drop it."""
         assert isinstance(event, PacketIn)
         category = event.userdata[0] if event.userdata else -1
+        if handler := self._unqueued.get(category):
+            self.received[category] += 1
+            handler(event)
+            return
         queue = self._queues.get(category)
         if queue is None:
             self.malformed += 1

@@ -28,7 +28,6 @@ from runtime.workqueue import ReconcileLoop
 
 PERIOD = 3.0  # seconds between rounds; also the timeout of a probe
 SETTLE = 2.0  # seconds for the routes and keys of a new Node
-REPLY_RATE = 100  # packets a second; enough for the largest round, whatever packetInRate is
 
 _PROBED = metrics.define(
     "gauge",
@@ -52,7 +51,7 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
         if self._enabled:
             flows = probe_flows(programmer.builder(Category.NODE_PROBES), agent.node)
             programmer.set_flows("node-probes", list(flows))
-            agent.switch.packet_ins.on(packetins.Category.NODE_PROBE, self._prober.receive, rate=REPLY_RATE)
+            agent.switch.packet_ins.on_arrival(packetins.Category.NODE_PROBE, self._prober.receive)
 
     def start(self, supervisor: Supervisor) -> None:
         if self._enabled:
