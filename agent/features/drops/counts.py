@@ -28,20 +28,27 @@ class SwitchDrops:
         self._programmer = programmer
         self._last: dict[DropReason, int] = {}
         self._read_at: float | None = None
+        self._reconnected = False
+
+    async def note_reconnected(self) -> None:
+        """Take young flows for new ones. Otherwise, a flow that was added again has kept its count."""
+        self._reconnected = True
 
     async def read(self) -> None:
         """Update the totals. Raises ProgrammerError, OpenFlowError."""
-        asked = time.monotonic()
+        asked, reconnected = time.monotonic(), self._reconnected
         for part in await self._programmer.describe(DROPPED, Category.DEFAULT):
             for record in flow_records(part):
                 if (reason := _BY_MATCH.get(record.flow.match)) is None:
                     continue
                 if self._read_at is not None:
                     before = self._last.get(reason, 0)
-                    is_new = asked - record.age > self._read_at or record.packets < before
+                    is_new = (reconnected and asked - record.age > self._read_at) or record.packets < before
                     self.totals[reason] += record.packets - (0 if is_new else before)
                 self._last[reason] = record.packets
         self._read_at = time.monotonic()
+        if reconnected:
+            self._reconnected = False
 
 
 class HostDrops:

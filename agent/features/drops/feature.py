@@ -37,6 +37,7 @@ class Drops(Feature, Collector):
     def __init__(self, agent: Agent) -> None:
         super().__init__(agent)
         self._switch, self._host = SwitchDrops(agent.switch.programmer), HostDrops()
+        agent.switch.when_back("the drop counters", self._switch.note_reconnected)
         self.metric_collectors = (self,)
 
     def start(self, supervisor: Supervisor) -> None:
