@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Callable, Container, Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -27,6 +27,12 @@ ENCRYPTED = "TrafficEncrypted"
 HEARTBEAT = "heartbeat"  # the component of a daemon's silence
 SILENT = timedelta(minutes=3)  # agents report once a minute
 BETWEEN_NODES = (CONNECTIVITY, HELD_PODS, PATH_MTU)  # antctl status has a line for each
+_UNREADABLE = Finding(
+    "health",
+    "warning",
+    f"Its annotation {ANNOTATION} cannot be read, so its problems may be missing here.",
+    "Use the antctl of the daemon's release. If it already is, restart the daemon.",
+)
 
 
 def heartbeat(conditions: list[Document]) -> str:
@@ -53,33 +59,30 @@ def conditions_of(info: Document) -> list[Document]:
     return info.get("agentConditions") or info.get("controllerConditions") or []
 
 
-def _report(obj: Document) -> Report | None:
-    text = (obj.get("metadata", {}).get("annotations") or {}).get(ANNOTATION, "")
-    try:
-        return msgspec.json.decode(text, type=Report)
-    except (msgspec.DecodeError, RecursionError):
+def _annotated(obj: Document, is_current: Callable[[Report], bool]) -> list[Finding] | None:
+    """Return the findings in the object's annotation, or None if it has none that is current."""
+    if not (text := (obj.get("metadata", {}).get("annotations") or {}).get(ANNOTATION)):
         return None
-
-
-def _listed(report: Report) -> list[Finding]:
+    try:
+        report = msgspec.json.decode(text, type=Report)
+    except (msgspec.DecodeError, RecursionError):
+        return [*of_conditions(conditions_of(obj)), _UNREADABLE]
     omitted = Finding("health", "warning", f"It has {report.omitted} more problems than its report can hold.")
-    return [*report.findings, *([omitted] if report.omitted else [])]
+    return [*report.findings, *([omitted] if report.omitted > 0 else [])] if is_current(report) else None
 
 
 def reported(info: Document) -> list[Finding]:
     """Return the findings of a daemon's last report. An older release reports only conditions."""
-    report = _report(info)
-    if report is None or report.version != info.get("version"):
-        return list(of_conditions(conditions_of(info)))
-    return _listed(report)
+    found = _annotated(info, lambda report: report.version == info.get("version"))
+    return list(of_conditions(conditions_of(info))) if found is None else found
 
 
 def of_lease(lease: Document) -> list[Finding] | None:
     """Return the findings of a Lease's holder, or its silence. Return None if no holder has reported."""
-    spec, report = lease.get("spec", {}), _report(lease)
+    spec = lease.get("spec", {})
     if (renewed := spec.get("renewTime")) and (silent := silence([{"lastHeartbeatTime": renewed}])):
         return [Finding(HEARTBEAT, "failure", silent)]
-    return _listed(report) if report and report.holder == spec.get("holderIdentity") else None
+    return _annotated(lease, lambda report: report.holder == spec.get("holderIdentity"))
 
 
 def findings(info: Document, running: Container[str] | None = None) -> list[Finding]:

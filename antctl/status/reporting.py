@@ -145,7 +145,9 @@ def wait(
             report = collect(kube, policies)
         except TransportError:  # the API server may be restarting
             return False
-        line = "; ".join(f"{name} ({each.summary})" for name, each in report.items() if each.problems)
+        line = "; ".join(
+            f"{name} ({_printable(each.summary)})" for name, each in report.items() if each.problems
+        )
         if line and line != last_line:
             progress(f"Waiting for {line}")
             explain_at = time.monotonic() + EXPLAIN_AFTER
@@ -159,7 +161,7 @@ def wait(
 
 
 def to_text(report: Report, command: str = "antctl status") -> str:
-    lines = [f"{name:<17}{each.state:<9}{each.summary}" for name, each in report.items()]
+    lines = [f"{name:<17}{each.state:<9}{_printable(each.summary)}" for name, each in report.items()]
     for component in report.values():
         warnings = [replace(each, subject=f"Warning: {each.subject}") for each in component.warnings]
         if listed := component.problems + warnings:
@@ -170,9 +172,10 @@ def to_text(report: Report, command: str = "antctl status") -> str:
     return "\n".join(lines) + "\n"
 
 
+def _printable(text: str) -> str:
+    return "".join(c if c.isprintable() else " " for c in text[:1000])
+
+
 def _describe(problem: Problem) -> str:
-    subject, reason, remedy = (
-        "".join(c if c.isprintable() else " " for c in text[:1000])
-        for text in (problem.subject, problem.reason, problem.remedy)
-    )
+    subject, reason, remedy = (_printable(text) for text in (problem.subject, problem.reason, problem.remedy))
     return wrapped(f"{subject}: {reason}") + f"\n  Next: {remedy}"

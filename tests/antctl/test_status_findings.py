@@ -105,7 +105,7 @@ def test_the_controllers_findings_are_shown(cluster):
 
 
 def test_a_report_cannot_write_control_characters_to_the_terminal():
-    component = components.Component("", [])
+    component = components.Component("on \x1b[2J", [])
     component.add("n1", conditions.findings(info("n1", Finding("x", "a\x1b[2J\udc80", "b\x1b[2J\n"))), "")
     assert "\x1b" not in reporting.to_text({"Agents": component})
 
@@ -119,16 +119,20 @@ def test_a_report_is_bounded_and_keeps_the_likely_cause():
     assert f"{501 - MAX_FINDINGS} more problems" in found[-1].cause
 
 
-@pytest.mark.parametrize(
-    "change",
-    [{"version": "v2.7.0"}, {"metadata": {"name": "n1", "annotations": {ANNOTATION: '{"version": 1'}}}],
-    ids=["rolled back", "malformed"],
-)
-def test_without_a_usable_report_the_conditions_count(change):
-    report = info("n1", WORN) | change
+def test_after_a_rollback_the_conditions_count():
+    report = info("n1", WORN) | {"version": "v2.7.0"}
     assert conditions.findings(report) == []
     report["agentConditions"].append({"type": "OVSDBConnectionUp", "status": "False"})
     assert [each.cause for each in conditions.findings(report)] == ["It has no connection to ovsdb-server."]
+
+
+@pytest.mark.parametrize("text", ['{"version": 1', '{"version": "", "findings": [{"severity": "fatal"}]}'])
+def test_an_unreadable_report_is_a_warning_and_the_conditions_count(text):
+    report = info("n1", WORN) | {"metadata": {"name": "n1", "annotations": {ANNOTATION: text}}}
+    report["agentConditions"].append({"type": "OVSDBConnectionUp", "status": "False"})
+    down, unreadable = conditions.findings(report)
+    assert down.cause == "It has no connection to ovsdb-server."
+    assert (unreadable.severity, "cannot be read" in unreadable.cause) == ("warning", True)
 
 
 def test_a_silent_agent_is_reported_with_its_holds_alone():
