@@ -57,6 +57,19 @@ _CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
     AgentCondition.UPSTREAM_REMOVED: ("upstream-leftovers", ""),
     AgentCondition.PODS_PROTECTED: ("unprotected-pods", ""),
 }
+_OVS_REMEDY: Final = (
+    "The daemon has stopped or hangs, and the kubelet should restart the container antrea-ovs. "
+    "If this lasts or recurs, read /var/log/antrea/openvswitch/{}.log on the Node."
+)
+# By condition, if the agent's log is not the place to start.
+_REMEDIES: Final[Mapping[str, str]] = {
+    AgentCondition.CONTROLLER: (
+        "If all agents report this, check the Pods of antrea-controller. "
+        "Otherwise check that this Node reaches them on TCP port 10349, and read the agent's log."
+    ),
+    AgentCondition.OVSDB: _OVS_REMEDY.format("ovsdb-server"),
+    AgentCondition.OPENFLOW: _OVS_REMEDY.format("ovs-vswitchd"),
+}
 
 
 def has_condition(finding: Finding) -> bool:
@@ -78,6 +91,7 @@ def of_conditions(conditions: Iterable[Mapping[str, str]]) -> Iterator[Finding]:
                 component,
                 "failure",
                 shortened(each.get("message") or cause or f"{each['type']} is {each['status']}."),
+                _REMEDIES.get(each["type"], ""),
             )
 
 

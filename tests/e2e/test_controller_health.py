@@ -176,6 +176,7 @@ async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the
                 # The second message appears once the API server's own check has failed.
                 assert "does not respond" in text or "failing or missing response" in text, text
                 await eventually(connection_up, equals="False")
+                assert "check the Pods of antrea-controller" in " ".join(status(lab)[1].split())
                 await apply_all(client, [pods.pod("default/free", {}, node=NODE)])
                 await lab.wait_pods_ready(client, ["default/free"], stretched(60))
                 with FlowMonitor(lab.directory.node(NODE).ovs) as monitor:

@@ -52,6 +52,7 @@ async def test_status_fails_while_a_daemon_hangs(lab: Lab, daemon: str) -> None:
     lab.kill(f"{NODE}/{daemon}", "SIGSTOP")
     try:
         wait_until(lambda: f"no connection to {daemon}" in status(lab), timeout=TIMEOUT, interval=3)
+        assert f"read /var/log/antrea/openvswitch/{daemon}.log on the Node" in status(lab)
     finally:
         lab.kill(f"{NODE}/{daemon}", "SIGCONT")
     wait_until(lambda: status(lab), equals="", timeout=TIMEOUT)

@@ -100,7 +100,8 @@ class AgentInfo:
     def findings(self) -> list[health.Finding]:
         """Return a finding for each condition that is not true."""
         return [
-            health.Finding(each.component, each.cause) for each in of_conditions(self._checked().values())
+            health.Finding(each.component, each.cause, each.remedy)
+            for each in of_conditions(self._checked().values())
         ]
 
     def _checked(self) -> dict[str, dict[str, str]]:
