@@ -44,5 +44,6 @@ class Repairs:
                 f"Another program keeps changing the flows, groups or meters of {self.bridge}. "
                 "Until the agent has undone each change, traffic may be lost or bypass policies.",
                 "Stop the script or OpenFlow controller that changes the bridge. "
-                "The Node's OpenFlowStateRepaired Events name the tables.",
+                "The Node's OpenFlowStateRepaired Events name the tables. "
+                f"This report ends {QUIET:.0f} s after the last change.",
             )

@@ -180,7 +180,7 @@ def refusal(path: str, answer: Answer) -> str:
         return message
     if answer.status == 503 and parts[2].endswith(".antrea.io"):
         return (
-            f"{message}: antrea-controller does not answer (yet); why not, say "
+            f"{message}: antrea-controller does not answer (yet). To find out why, run "
             "`kubectl get apiservices -l app=antrea` and `kubectl -n kube-system get pods -l app=antrea`"
         )
     if message != NOT_FOUND:

@@ -26,11 +26,8 @@ def refused(probe: Probe) -> Verdict:
     if probe.listening:
         return (Outcome.REFUSED, "", "a policy rejects it")
     # The lab knows the listening ports only of Pods.
-    return (
-        Outcome.REFUSED,
-        "",
-        "the port is closed" + ("" if probe.expect else ", or a policy rejects it"),
-    )
+    others = "" if probe.expect else ", a Service has no endpoint, or a policy rejects it"
+    return (Outcome.REFUSED, "", f"the port is closed{others}")
 
 
 def classify_error(probe: Probe, code: int) -> Verdict:

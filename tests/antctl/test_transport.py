@@ -145,7 +145,7 @@ def test_a_controller_that_does_not_answer_yet_is_told_with_where_to_look(
         server.close()
     told = capsys.readouterr().err
     assert "service unavailable: antrea-controller does not answer (yet)" in told
-    assert "kubectl get apiservices -l app=antrea" in told
+    assert "To find out why, run `kubectl get apiservices -l app=antrea`" in told
 
 
 def test_antctl_acts_as_whom_the_kubeconfig_says(

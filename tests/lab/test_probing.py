@@ -116,7 +116,7 @@ def test_outcomes(
 @pytest.mark.parametrize(
     ("code", "listening", "detail"),
     [
-        (errno.ECONNREFUSED, False, "the port is closed, or a policy rejects it"),
+        (errno.ECONNREFUSED, False, "the port is closed, a Service has no endpoint, or a policy rejects it"),
         (errno.ECONNREFUSED, True, "a policy rejects it"),
         (errno.EHOSTUNREACH, False, "EHOSTUNREACH"),
         (errno.EHOSTUNREACH, True, "EHOSTUNREACH, as when a policy rejects it"),

@@ -107,7 +107,7 @@ def _silence(trace: Traceflow) -> str:
         what = "was dropped" if spec.dropped_only else "came"
         return (
             f"no packet of a new connection that matches {what} within {seconds} s. "
-            "Connections that were open before do not count"
+            "Connections that were open before do not count, nor do packets with a spoofed source"
         )
     sender = next((result for result in trace.results if result.sent_here), None)
     if sender is None:

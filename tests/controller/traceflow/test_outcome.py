@@ -111,6 +111,7 @@ def test_a_service_that_nobody_answers_for(destination: End, who: str) -> None:
         (trace((SENT, ROUTED, TO_HOST)), "AntreaProxy does not balance the packet, which went to kube-proxy"),
         (trace(live_traffic=True, timeout=7), "no packet of a new connection that matches came within 7 s"),
         (trace(live_traffic=True, dropped_only=True), "matches was dropped within 20 s"),
+        (trace(live_traffic=True, dropped_only=True), "nor do packets with a spoofed source"),
     ],
 )  # fmt: skip
 def test_a_silence(found: Traceflow, meaning: str) -> None:
