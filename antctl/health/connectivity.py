@@ -20,14 +20,14 @@ def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
     nodes = dict.fromkeys(map(name_of, kube.linux_nodes()))
     if len(nodes) < 2:
         return replace(component, summary="no paths between Nodes")
-    reports = [
-        report
+    reports = {
+        name_of(info): report
         for info in kube.items(AGENT_INFOS)
         if name_of(info) in nodes and not silence(conditions_of(info)) and (report := current_report(info))
-    ]
-    if reports and not any(report.ip_versions for report in reports):
+    }
+    if reports and not any(report.ip_versions for report in reports.values()):
         return replace(component, summary="not probed in networkPolicyOnly mode", complete=False)
-    paths = [path for report in reports for path in report.paths if path.node in nodes]
+    paths = [path for report in reports.values() for path in report.paths if path.node in nodes]
     probed = {path.node for path in paths if path.state is not State.UNKNOWN}
     passing = sum(path.state is State.REACHABLE for path in paths)
     summary = f"{len(probed)}/{len(nodes)} Nodes probed"
@@ -35,4 +35,11 @@ def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
         summary += f"; packets pass on {passing}/{len(paths)} sampled paths"
     if missing := [node for node in nodes if node not in probed]:
         summary += f"; no result for {abbreviate(missing, 2)}"
+    elif unknown := {
+        f"{node} to {path.node}"
+        for node, report in reports.items()
+        for path in report.paths
+        if path.node in nodes and path.state is State.UNKNOWN
+    }:
+        summary += f"; no result from {abbreviate(sorted(unknown), 2)}"
     return replace(component, summary=summary, complete=not missing and passing == len(paths))

@@ -53,3 +53,10 @@ def test_network_policy_only_mode_is_not_probed() -> None:
 
 def test_one_node_has_nothing_to_probe() -> None:
     assert status(Report("v1", (4,))).state == "OK"
+
+
+def test_a_path_without_a_result_is_named() -> None:
+    both = Report("v1", (4,), (*report("n1").paths, *report("n3", State.UNKNOWN).paths))
+    first = Report("v1", (4,), (*report("n2").paths, *report("n3").paths))
+    component = status(first, both, report("n1"))
+    assert (component.state, component.summary.endswith("no result from n2 to n3")) == ("Unknown", True)
