@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import socket
-import subprocess
 from contextlib import ExitStack
 from functools import partial
 from ipaddress import ip_network
@@ -18,7 +17,7 @@ from lab.apply import Applier, apply_all
 from lab.handle import Lab
 from lab.inventory import pod_warnings
 from tests.e2e.test_egress import pool_and_egress
-from tests.support.findings import antctl_status, published
+from tests.support.findings import antctl_status, claimed_outside, published
 from tests.support.lab import agent_get
 from tests.support.podnet import inside
 from tests.support.waiting import eventually
@@ -102,20 +101,13 @@ async def test_egress_status_names_another_host_with_its_ip_until_that_host_drop
     address, selector = "172.31.0.187", {"matchLabels": {"kubernetes.io/hostname": NODE}}
     findings = partial(published, lab, NODE, "egress-ip-conflict")
 
-    def outside(words: str) -> str:
-        return subprocess.check_output(["ip", "-n", lab.directory.control_netns, *words.split()], text=True)
-
-    device = json.loads(outside(f"-j route get {address}"))[0]["dev"]
-    mac = json.loads(outside(f"-j link show {device}"))[0]["address"]
     async with lab.client() as client:
 
         async def conflicts() -> list[str]:
             status = json.loads(await client.get(EGRESSES.path("taken"))).get("status", {})
             return [each["message"] for each in status.get("conditions", ()) if each["type"] == "IPConflict"]
 
-        with ExitStack() as stack:
-            outside(f"address add {address}/32 dev {device}")
-            stack.callback(outside, f"address del {address}/32 dev {device}")
+        with claimed_outside(lab, address) as mac:
             await apply_all(client, pool_and_egress("taken", address, selector))
             message = f"{address} is also claimed by the host with MAC address {mac}"
             await eventually(conflicts, equals=[message], timeout=2 * TIMEOUT)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import msgspec
 
@@ -31,3 +33,18 @@ async def antctl_status(lab: Lab) -> tuple[int, str]:
         subprocess.run, argv, capture_output=True, text=True, timeout=stretched(120)
     )
     return done.returncode, " ".join(done.stdout.split())
+
+
+@contextmanager
+def claimed_outside(lab: Lab, address: str) -> Iterator[str]:
+    """Give an IPv4 address to the host outside, and yield that host's MAC address."""
+
+    def outside(words: str) -> str:
+        return subprocess.check_output(["ip", "-n", lab.directory.control_netns, *words.split()], text=True)
+
+    device = json.loads(outside(f"-j route get {address}"))[0]["dev"]
+    outside(f"address add {address}/32 dev {device}")
+    try:
+        yield json.loads(outside(f"-j link show {device}"))[0]["address"]
+    finally:
+        outside(f"address del {address}/32 dev {device}")

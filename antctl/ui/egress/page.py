@@ -43,6 +43,10 @@ class EgressPage(Page):
             first = addresses[0]
             flows = any(each.node for each in addresses)
             rows += (self._address(each, each is first, flows) for each in addresses)
+            if first.conflict:
+                rows.append(
+                    tag("small", badge("warn", "Address conflict"), f" {first.name}: {first.conflict}")
+                )
             if first.overruled:
                 tone = "warn" if first.overruled_reason == "OlderEgress" else "info"
                 rows.append(tag("small", badge(tone, "Overruled"), f" {first.name}: {first.overruled}"))

@@ -24,6 +24,7 @@ from tests.antctl.ui.scene import Scene, shop
 from tests.antctl.ui.traffic import application, ui_with
 from tests.docs.pages import blocks
 from tests.e2e.latencylab import ignoring_pings
+from tests.support.findings import claimed_outside
 from tests.support.lab import command
 from tests.support.whatif import antrea_policy
 
@@ -259,6 +260,18 @@ def test_a_strict_egress_is_seen_to_drop_traffic_and_to_overrule(page: Page, sce
         expect(row(page, "172.31.0.201").first).to_contain_text("To 198.51.100.0/24 except 198.51.100.128/25")
         expect(card(page, "Addresses").get_by_text("Dropping traffic")).to_have_count(2)
         expect(row(page, "Overruled")).to_contain_text("Egress partner (more specific) for 198.51.100.0/24")
+
+
+def test_an_egress_is_seen_to_share_its_address_with_another_host(page: Page, scene: Scene) -> None:
+    with (
+        claimed_outside(scene.lab, "172.31.0.105") as mac,
+        scene.having(
+            "{apiVersion: crd.antrea.io/v1beta1, kind: Egress, metadata: {name: taken},"
+            " spec: {appliedTo: {}, egressIP: 172.31.0.105, externalIPPool: outside}}"
+        ),
+    ):
+        page.goto("/egress")
+        expect(row(page, "Address conflict")).to_contain_text(mac, timeout=3 * PATIENCE)
 
 
 def test_a_trace_is_drawn_up_to_the_rule_that_ends_it(page: Page, scene: Scene) -> None:
