@@ -193,12 +193,14 @@ def _ask(question: str) -> str:
 def _status(session: Session, wait: float, form: str) -> None:
     """Show whether controllers, agents, APIServices and policies are healthy, and what to do if not.
 
-    The exit code is 0 if all are healthy, and 1 otherwise.
+    The exit code is 0 if all are healthy, and 1 otherwise. A Node that joins has five minutes to start its
+    agent, but --wait waits for it.
     """
     from antctl.kube.client import Kube
     from antctl.status import reporting
 
-    report = reporting.wait(Kube(session), wait, _progress)
+    kube = Kube(session)
+    report = reporting.wait(kube, wait, _progress) if wait else reporting.collect(kube, allow_joining=True)
     components = [{"name": name, **dataclasses.asdict(each)} for name, each in report.items()]
     document = {"healthy": reporting.is_healthy(report), "components": components}
     click.echo(output.write(document, form, lambda _: reporting.to_text(report)), nl=False)

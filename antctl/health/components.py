@@ -22,7 +22,7 @@ from antctl.kube.client import (
     containers,
     name_of,
 )
-from antctl.kube.pods import diagnose, is_unreachable
+from antctl.kube.pods import container_statuses, diagnose, is_unreachable
 from antctl.output import decode
 from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
@@ -79,11 +79,13 @@ def workload(
     rolls: bool = True,
     nodes: Container[str] | None = None,
     may_be_empty: bool = False,
+    joining: Collection[str] = (),
 ) -> Component | None:
     """Check the Pods and the rollout of a Deployment or DaemonSet. Return None if it does not exist.
 
     If ``rolls`` is false, an upgrade leaves the Pods running, so outdated ones are healthy. If ``nodes`` is
     given, Pods on other Nodes are a problem: they stay Ready for a while after their Node is deleted.
+    A DaemonSet's Pods on ``joining`` Nodes may be missing or still starting.
     """
     if not (found := kube.get(path)):
         return None
@@ -92,6 +94,9 @@ def workload(
     pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
     pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
     problems = []
+    starting = {pod["spec"].get("nodeName") for pod in pods if _is_starting(pod)}.intersection(joining)
+    pods = [pod for pod in pods if pod["spec"].get("nodeName") not in starting]
+    awaited = len(set(joining) - {pod["spec"].get("nodeName") for pod in pods})
     for pod in pods:
         node = pod["spec"].get("nodeName")
         subject = f"{name} on {node or 'no Node'}"
@@ -108,22 +113,38 @@ def workload(
         f", {updated} up to date" if updated < desired else ""
     )
     if not problems and not (
-        ready == desired and (desired or may_be_empty) and (updated == desired or not rolls)
+        ready <= desired <= ready + awaited
+        and (desired or may_be_empty)
+        and (updated <= desired <= updated + awaited or not rolls)
     ):
         reason = "the rollout has not finished" if desired else "it has no Pods"
         problems.append(
             Problem(name, reason, f"kubectl -n {namespace} describe {found['kind'].lower()} {name}")
         )
-    return Component(summary if problems else f"{summary}, {containers(found)[0]['image']}", problems)
+    if not problems:
+        summary += f", {containers(found)[0]['image']}"
+    return Component(summary, problems, complete=bool(problems) or ready == desired)
+
+
+def _is_starting(pod: Object) -> bool:
+    """Return whether a Pod is not ready, and none of its containers has failed."""
+    restarts = any(each.get("restartCount") for each in container_statuses(pod))
+    return condition(pod, "Ready").get("status") != "True" and not restarts
 
 
 def _required_workload(
-    kube: Kube, path: str, nodes: Container[str] | None = None, may_be_empty: bool = False
+    kube: Kube,
+    path: str,
+    nodes: Container[str] | None = None,
+    may_be_empty: bool = False,
+    joining: Collection[str] = (),
 ) -> Component:
     if in_lab(kube.session):
         return Component("run by antrea-lab", [])
     missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
-    return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty) or Component("missing", [missing])
+    return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty, joining=joining) or Component(
+        "missing", [missing]
+    )
 
 
 def controllers(kube: Kube, installing: bool = False) -> Component:
@@ -145,16 +166,21 @@ def _own_findings(info: Object, installing: bool) -> list[Finding]:
     return for_installation(found) if installing else found
 
 
-def agents(kube: Kube, unmoved: Collection[str] = (), installing: bool = False) -> Component:
+def agents(
+    kube: Kube, unmoved: Collection[str] = (), installing: bool = False, joining: Collection[str] = ()
+) -> Component:
     """Report for each Node that it is down, or else its Pod's state and its agent's own findings.
 
-    ``unmoved`` are the Nodes that a migration has not finished moving.
+    ``unmoved`` are the Nodes that a migration has not finished moving. ``joining`` Nodes need not be
+    ready yet, but what their agents report counts.
     """
     nodes = kube.linux_nodes()
-    component = _required_workload(kube, AGENT, set(map(name_of, nodes)), may_be_empty=bool(unmoved))
+    component = _required_workload(
+        kube, AGENT, set(map(name_of, nodes)), may_be_empty=bool(unmoved), joining=joining
+    )
     problems = {problem.subject: [problem] for problem in component.problems}
     infos = {name_of(info): info for info in kube.items(AGENT_INFOS)}
-    unchecked, warnings = [], []
+    unchecked, starting, warnings = [], [], []
     for node in (each for each in nodes if name_of(each) not in unmoved):
         subject, info = f"antrea-agent on {name_of(node)}", infos.get(name_of(node), {})
         describe = f"kubectl describe node {name_of(node)}"
@@ -164,8 +190,10 @@ def agents(kube: Kube, unmoved: Collection[str] = (), installing: bool = False) 
         if is_unreachable(node):
             problems[subject] = [Problem(subject, "the Node is unreachable", describe)]
             continue
-        own = Component("", [])
-        own.add(subject, _own_findings(info, installing), agent_log(name_of(node), info))
+        own, ready = Component("", []), condition(node, "Ready")
+        is_starting = name_of(node) in joining and (not conditions or ready.get("status") == "False")
+        if conditions or not is_starting:
+            own.add(subject, _own_findings(info, installing), agent_log(name_of(node), info))
         warnings += own.warnings
         if subject in problems:
             if own.problems and not silence(conditions):
@@ -173,14 +201,19 @@ def agents(kube: Kube, unmoved: Collection[str] = (), installing: bool = False) 
                 problems[subject] = [replace(known, reason=f"{known.reason}; its last report: {last}")]
         elif own.problems:
             problems[subject] = own.problems
-        elif (ready := condition(node, "Ready")).get("status") == "False":
+        elif is_starting:
+            starting.append(name_of(node))
+        elif ready.get("status") == "False":
             problems[subject] = [
                 Problem(subject, f"the Node is not ready: {ready.get('message', '')}", describe)
             ]
     summary = component.summary
-    if unchecked and not problems and not in_lab(kube.session):
+    if starting:
+        summary += f"; not checked on joining Nodes: {abbreviate(starting, 3)}"
+    elif unchecked and not problems and not in_lab(kube.session):
         summary += f"; CNI directories not checked on {abbreviate(unchecked, 3)}"
-    return Component(summary, [each for some in problems.values() for each in some], warnings=warnings)
+    listed = [each for some in problems.values() for each in some]
+    return Component(summary, listed, component.complete and not starting, warnings)
 
 
 def between_nodes(kube: Kube, name: str, unmoved: Container[str] = ()) -> Component:

@@ -21,7 +21,7 @@ _NAMED_POLICIES = 20  # each name takes a request
 
 
 def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
-    """``unmoved`` are the Nodes that a migration has not finished moving, which need not report."""
+    """``unmoved`` Nodes need not report, because they are joining, or a migration has not moved them."""
     states = _policy_states(kube)
     unchecked = {uid for uid, state in states.items() if not set(state["pendingNodes"]).isdisjoint(unmoved)}
     for state in states.values():
@@ -55,7 +55,7 @@ def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
     unchecked -= problems.keys()
     summary = f"{total - len(problems) - len(unchecked)}/{total} realized"
     if unchecked:
-        summary += f"; {len(unchecked)} not confirmed by Nodes that have not moved"
+        summary += f"; {len(unchecked)} not confirmed by Nodes that have not moved or are joining"
     return Component(summary, list(problems.values()), complete=not unchecked)
 
 

@@ -15,6 +15,7 @@ from antctl.errors import CommandError, Forbidden
 from antctl.health import addons, components, connectivity, pathmtu
 from antctl.health import policies as policy_health
 from antctl.health.components import Component, Problem
+from antctl.health.joining import joining_nodes
 from antctl.kube.client import (
     AGENT,
     BGP,
@@ -44,7 +45,7 @@ _HALFWAY: dict[str, str] = {
 Report = dict[str, Component]
 
 
-def collect(kube: Kube, policies: bool = True) -> Report:
+def collect(kube: Kube, policies: bool = True, allow_joining: bool = False) -> Report:
     """Raises CommandError if the cluster is unreachable or antrea-py is not installed."""
     record, trace = None, ""
     with suppress(Forbidden):  # to the roles of earlier releases
@@ -53,7 +54,10 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     stages = {name_of(node): migration.stage_of(node) for node in kube.linux_nodes()} if record else {}
     is_finishing = record is not None and record.phase is migration.Phase.FINISHING
     unmoved = {node for node, stage in stages.items() if stage != Stage.MOVED and not is_finishing}
-    daemon_set = partial(components.workload, may_be_empty=bool(unmoved))
+    joining: set[str] = set()
+    with suppress(Forbidden):  # the line of the agents reports it
+        joining = joining_nodes(kube) if allow_joining else joining
+    daemon_set = partial(components.workload, may_be_empty=bool(unmoved), joining=joining)
     if not record and not any(map(kube.get, (CONTROLLER, AGENT, CONTROLLER_INFO))):
         raise CommandError(
             f"antrea-py is not installed in the cluster at {kube.session.endpoint().url}: "
@@ -61,7 +65,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
         )
     checks: dict[str, addons.Check] = {
         "Controllers": partial(components.controllers, installing=not policies),
-        "Agents": partial(components.agents, unmoved=unmoved, installing=not policies),
+        "Agents": partial(components.agents, unmoved=unmoved, installing=not policies, joining=joining),
         "Open vSwitch": partial(daemon_set, path=OVS),
         "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
         "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
@@ -72,7 +76,7 @@ def collect(kube: Kube, policies: bool = True) -> Report:
     if policies:  # and the other checks that must not fail an installation
         checks["Connectivity"] = partial(connectivity.check, unmoved=unmoved)
         checks["Path MTU"] = pathmtu.between_nodes
-        checks["Policies"] = partial(policy_health.policies, unmoved=unmoved)
+        checks["Policies"] = partial(policy_health.policies, unmoved=unmoved | joining)
         checks["New Pods"] = components.held_pods
         checks["Feature gates"] = components.feature_gates
     report = {"Migration": _migration(kube, record, stages)} if record and policies else {}

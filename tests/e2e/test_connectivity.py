@@ -19,6 +19,7 @@ from lab.handle import Lab
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support import release
 from tests.support.connectivity import dropping, probed_nodes, status, wait_until_all_pass
+from tests.support.findings import antctl_status
 from tests.support.lab import agent_get, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -190,3 +191,20 @@ def test_a_node_that_leaves_raises_no_alarm(lab: Lab) -> None:
     lab.remove_node("node-3")
     wait_until(lambda: probed_nodes(lab, "node-1"), equals={"reachable": 1}, timeout=60)
     wait_until_all_pass(lab, 2, 4)
+
+
+async def test_a_node_that_joins_raises_no_alarm(lab: Lab) -> None:
+    async def exit_code() -> int:
+        return (await antctl_status(lab))[0]
+
+    await eventually(exit_code, equals=0)
+    adding = asyncio.create_task(asyncio.to_thread(lab.add_node))
+    try:
+        async with asyncio.timeout(stretched(150)):
+            while True:
+                code, text = await antctl_status(lab)
+                assert code == 0, text
+                if "3/3 Nodes probed" in text:
+                    break
+    finally:
+        await adding

@@ -14,6 +14,7 @@ from antctl.health import conditions
 from antctl.health.conditions import ENCRYPTED as ENCRYPTED
 from antctl.health.conditions import ailment as ailment
 from antctl.health.conditions import heartbeat as heartbeat
+from antctl.health.joining import is_joining
 from antctl.status.reporting import Report
 from antctl.ui.cluster.mirror import Cluster
 from antctl.ui.egress.holders import holders
@@ -46,6 +47,17 @@ def agents(cluster: Cluster) -> dict[str, Document]:
     return {key[1]: cluster.agents.objects.get(key, {}) for key in sorted(keys)}
 
 
+def joining(cluster: Cluster) -> list[str]:
+    """Return the new Nodes whose agents have not reported yet. The controller creates their empty Infos."""
+    controller = next(iter(cluster.controllers.values()), {})
+    return [
+        name
+        for name, info in agents(cluster).items()
+        if not conditions.conditions_of(info)
+        and is_joining(info.get("metadata", {}).get("creationTimestamp", ""), controller)
+    ]
+
+
 def replicas(cluster: Cluster) -> list[Document]:
     """The endpoints of the controller's Service."""
     return [each for part in cluster.replicas.values() for each in part.get("endpoints") or ()]
@@ -62,6 +74,8 @@ def is_ready(endpoint: Document) -> bool:
 def findings(cluster: Cluster) -> Iterator[Finding]:
     yield from _of_controllers(cluster)
     every = agents(cluster)
+    for name in joining(cluster):
+        del every[name]
     running = {name for name, info in every.items() if not conditions.silence(conditions.conditions_of(info))}
     for name, info in every.items():
         for each in conditions.findings(info, running):

@@ -13,6 +13,7 @@ from antctl.ui.overview.findings import Document, Finding, ailment, heartbeat
 from antctl.ui.widgets.display import Content, Node, tag
 from antctl.ui.widgets.page import Page
 from antctl.ui.widgets.parts import ago, badge, card, counted, link, loading, nothing, notice, status, table
+from runtime.text import abbreviate
 
 POLL = 10.0  # seconds between checks of the add-ons; the aggregator's findings cannot be watched
 
@@ -72,6 +73,8 @@ class OverviewPage(Page):
         cluster = self.cluster
         if unknown := sum(cluster.realization.of(each).tone == "off" for each in cluster.policies.search()):
             yield f"The status of {counted(unknown, 'policy', 'policies')} is not known yet."
+        if joining := findings.joining(cluster):
+            yield f"Joining Nodes are not checked: {abbreviate(joining, 3)}."
         if self._addons is None:
             yield "Some checks have not finished."
         for name, each in (self._addons or {}).items():
@@ -155,7 +158,8 @@ class OverviewPage(Page):
             "Policies.number",
             "Last report",
         )
-        listed = table(columns, [_agent(*each) for each in shown])
+        joining = set(findings.joining(self.cluster))
+        listed = table(columns, [_agent(name, info, name in joining) for name, info in shown])
         return card(
             "Agents",
             listed or nothing(self.cluster.agents, "No agents", "The cluster has no Nodes."),
@@ -167,10 +171,10 @@ def _health(why_not: str) -> Node:
     return status("bad", "Unhealthy", why_not) if why_not else status("good", "Healthy")
 
 
-def _agent(name: str, info: Document) -> list[Content]:
+def _agent(name: str, info: Document, is_joining: bool) -> list[Content]:
     conditions = info.get("agentConditions") or []
     if not conditions:
-        return [name, _health(ailment(conditions)), *[""] * 7]
+        return [name, status("off", "Joining") if is_joining else _health(ailment(conditions)), *[""] * 7]
     encryption = tag("span.muted", "off")
     for each in conditions:
         if each["type"] == findings.ENCRYPTED:

@@ -1,0 +1,103 @@
+"""A Node that joins fails neither antctl status nor the UI's overview, unless its agent has failed."""
+
+from __future__ import annotations
+
+import json
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from antctl.api.controller import CONTROLLER_INFO
+from antctl.api.mode import current
+from antctl.api.session import Session
+from antctl.kube.client import AGENT, Kube
+from antctl.status import reporting
+from antctl.ui.cluster.mirror import Cluster
+from antctl.ui.overview.findings import findings, joining
+from client.resources import AGENT_INFOS, NODES, PODS
+from tests.antctl.server import FixedServer, write_kubeconfig
+from tests.antctl.test_status_findings import BROKEN, info
+
+
+def metadata(name, minutes):
+    return {"name": name, "creationTimestamp": (datetime.now(UTC) - timedelta(minutes=minutes)).isoformat()}
+
+
+def pod(node, ready=False, restarts=0):
+    status = {
+        "conditions": [{"type": "Ready", "status": str(ready)}],
+        "containerStatuses": [{"name": "antrea-agent", "ready": ready, "restartCount": restarts}],
+    }
+    return {
+        "metadata": {"name": node, "namespace": "kube-system"},
+        "spec": {"nodeName": node},
+        "status": status,
+    }
+
+
+@pytest.fixture
+def agents(tmp_path):
+    """Returns a function that describes the Node "new" next to a healthy one, and returns the line Agents."""
+    documents = {"/apis/reachability.antrea.io/v1alpha1/policystates": {"type": "BOOKMARK"}}
+
+    def check(pods=(), infos=(), age=1, installed=60, ready="False", allow_joining=True):
+        new = {
+            "metadata": metadata("new", age),
+            "status": {"conditions": [{"type": "Ready", "status": ready}]},
+        }
+        documents[NODES.path()] = {"items": [{"metadata": metadata("old", 90)}, new]}
+        documents[CONTROLLER_INFO] = {"metadata": metadata("antrea-controller", installed)}
+        documents[AGENT_INFOS.path()] = {"items": [info("old"), *infos]}
+        documents[PODS.path(namespace="kube-system")] = {"items": [pod("old", True), *pods]}
+        documents[AGENT] = {
+            "kind": "DaemonSet",
+            "metadata": {"name": "antrea-agent", "namespace": "kube-system", "generation": 1},
+            "spec": {"selector": {"matchLabels": {}}, "template": {"spec": {"containers": [{"image": "i"}]}}},
+            "status": {
+                "observedGeneration": 1,
+                "desiredNumberScheduled": 2,
+                "updatedNumberScheduled": 1 + len(pods),
+            },
+        }
+        kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
+        return reporting.collect(kube, allow_joining=allow_joining)["Agents"]
+
+    with closing(FixedServer(lambda path, _: (200, json.dumps(documents.get(path, {})).encode()))) as server:
+        yield check
+
+
+def test_no_stage_of_joining_fails(agents):
+    for stage in agents(), agents([pod("new")]), agents([pod("new")], [info("new")]):
+        assert (stage.state, stage.summary.endswith("not checked on joining Nodes: new")) == ("Unknown", True)
+    assert agents([pod("new")], [info("new")], ready="True").state == "Unknown"
+    assert agents([pod("new", True)], [info("new")], ready="True").state == "OK"
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [
+        {"age": 6},
+        {"installed": 0},
+        {"ready": "Unknown"},
+        {"pods": [pod("new", restarts=1)]},
+        {"allow_joining": False},
+    ],
+    ids=["late", "older than the installation", "unreachable", "crashed", "--wait"],
+)
+def test_otherwise_a_starting_agent_is_a_problem(agents, difference):
+    [problem] = agents(**{"pods": [pod("new")], **difference}).problems
+    assert problem.subject == "antrea-agent on new"
+
+
+def test_a_failure_that_the_new_agent_reports_counts_at_once(agents):
+    assert [each.reason for each in agents([pod("new")], [info("new", BROKEN)]).problems] == [BROKEN.cause]
+
+
+def test_the_overview_waits_for_a_joining_node():
+    cluster = Cluster("test", None, None, ["default"], None)
+    cluster.controllers.put(("", "antrea-controller"), {"metadata": metadata("antrea-controller", 60)})
+    for name, age in ("new", 1), ("late", 6):
+        cluster.agents.put(("", name), {"metadata": metadata(name, age)})
+    assert joining(cluster) == ["new"]
+    assert [each.who for each in findings(cluster) if each.who.startswith("Agent")] == ["Agent of late"]
