@@ -382,6 +382,10 @@ NAMES: dict[str, dict[str, str]] = {
     "agent.core.packets.audit_names": {"Naming": "AuditNameResolver"},
     "agent.core.packets.auditfile": {"old_files": "runtime.rotation:old_files"},
     "agent.core.packets.dns_interceptor": {"DNSAnswers": "DNSInterceptor"},
+    "agent.core.packets.handling": {
+        "METER_PERIOD": "agent.core.packets.meter_drops:PERIOD",
+        "logger": "agent.core.packets.meter_drops:logger",
+    },
     "agent.core.packets.services": {"UnansweredServices": "ServiceRejecter"},
     "agent.core.policies.capabilities": {"Abilities": "NodeCapabilities"},
     "agent.core.policies.controller": {"SLICE": "runtime.pace:SLICE_SECONDS"},
@@ -470,6 +474,7 @@ NAMES: dict[str, dict[str, str]] = {
     "agent.features.encryption.guard": {"PORTS": "agent.net.wellknown:TUNNEL_PORTS"},
     "agent.features.encryption.ipsec.ports": {"Wanted": "DesiredPort"},
     "agent.features.externalnode.control_plane_bypass": {"Lifelines": "ControlPlaneBypass"},
+    "agent.features.flowexport.dns_copies": {"logger": "agent.datapath.openflow.reconnect:logger"},
     "agent.features.flowexport.metrics": {
         "Losses.tell": "log_pending",
         **_moved("agent.features.hosttables.conntrack", "MAXIMUM TOTAL"),

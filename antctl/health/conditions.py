@@ -39,11 +39,15 @@ def heartbeat(conditions: list[Document]) -> str:
     return max((each.get("lastHeartbeatTime") or "" for each in conditions), default="")
 
 
+def age(timestamp: str) -> timedelta:
+    return datetime.now(UTC) - datetime.fromisoformat(timestamp)
+
+
 def silence(conditions: list[Document]) -> str:
     """Describe a missing or old heartbeat, or return "" if it is recent."""
     if not (heard := heartbeat(conditions)):
         return "It has never reported: see whether its Pod runs."
-    seconds = (datetime.now(UTC) - datetime.fromisoformat(heard)).total_seconds()
+    seconds = age(heard).total_seconds()
     if seconds > SILENT.total_seconds():
         return f"It has not reported for {seconds // 60:.0f} minutes: it does not run, or a clock is off."
     return ""

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 from antctl.api.controller import CONTROLLER_INFO
+from antctl.health.conditions import age
 from antctl.kube.client import Kube, Object, name_of
 
 GRACE = timedelta(minutes=5)  # for pulling the image and starting the agent
@@ -12,11 +13,8 @@ GRACE = timedelta(minutes=5)  # for pulling the image and starting the agent
 
 def is_joining(created: str, controller_info: Object) -> bool:
     """Return whether a Node with this creationTimestamp is new, and newer than the installation."""
-    installed = controller_info.get("metadata", {}).get("creationTimestamp")
-    if not (created and installed):
-        return False
-    at = datetime.fromisoformat(created)
-    return at > datetime.fromisoformat(installed) and abs(datetime.now(UTC) - at) < GRACE
+    installed = controller_info.get("metadata", {}).get("creationTimestamp", "")
+    return bool(created and installed) and created > installed and abs(age(created)) < GRACE
 
 
 def joining_nodes(kube: Kube) -> set[str]:

@@ -62,7 +62,7 @@ TOLD = {
     "agent/features/nodelatency/prober.py": "the kernel timestamps replies by it",
     "agent/features/packetcapture/capture.py": "the times of conditions",
     "agent/features/packetcapture/recorder.py": "the time of a pcapng statistics block",
-    "antctl/health/conditions.py": "the age of a heartbeat",
+    "antctl/health/conditions.py": "the age of a heartbeat or a Node",
     "antctl/migrate/lock.py": "the times in a Lease",
     "antctl/multicluster/gateways.py": "the age of a gateway's report",
     "controller/features/packetcapture/local.py": "the age of an object",

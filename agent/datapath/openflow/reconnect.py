@@ -15,7 +15,7 @@ logger = log.get(__name__)
 
 
 async def keep_connected(
-    socket: Path, use: Callable[[Connection], Coroutine[Any, Any, None]], *, controller_id: int = 0
+    socket: str | Path, use: Callable[[Connection], Coroutine[Any, Any, None]], *, controller_id: int = 0
 ) -> None:
     """Run ``use`` with each new connection, until cancelled. It is cancelled when its connection is lost.
 

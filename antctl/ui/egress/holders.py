@@ -27,7 +27,6 @@ class Holder(NamedTuple):
     dropping: str = ""  # a description, if this address's problem makes the Egress drop traffic
     overruled: str = ""  # the message of that condition
     overruled_reason: str = ""
-    conflict: str = ""  # the message of the Egress's condition IPConflict
 
     @property
     def state(self) -> tuple[str, str]:
@@ -87,7 +86,6 @@ def _of_egress(cluster: Cluster, egress: Egress) -> Iterator[Holder]:
             dropping,
             overruled.message if overruled else "",
             overruled.reason if overruled else "",
-            next((each.message for each in conditions if each.type == "IPConflict"), ""),
         )
 
 

@@ -43,10 +43,8 @@ class EgressPage(Page):
             first = addresses[0]
             flows = any(each.node for each in addresses)
             rows += (self._address(each, each is first, flows) for each in addresses)
-            if first.conflict:
-                rows.append(
-                    tag("small", badge("warn", "Address conflict"), f" {first.name}: {first.conflict}")
-                )
+            if conflict := self._conflict(first):
+                rows.append(tag("small", badge("warn", "Address conflict"), f" {first.name}: {conflict}"))
             if first.overruled:
                 tone = "warn" if first.overruled_reason == "OlderEgress" else "info"
                 rows.append(tag("small", badge(tone, "Overruled"), f" {first.name}: {first.overruled}"))
@@ -60,6 +58,11 @@ class EgressPage(Page):
             table(("Holder", "Address", "Node", "Pool", "Applies to", "Status", ""), rows) or none,
             aside=pager,
         )
+
+    def _conflict(self, holder: Holder) -> str:
+        egress = self.cluster.egresses.objects.get(("", holder.name))  # a Service's name has a Namespace
+        conditions = (egress.status.conditions if egress and egress.status else None) or ()
+        return next((each.message for each in conditions if each.type == "IPConflict"), "")
 
     def _address(self, holder: Holder, first: bool, flows: bool) -> list[Content]:
         """Return a row. Only the ``first`` row of an Egress has the details that all its addresses share."""

@@ -49,7 +49,7 @@ def agents(cluster: Cluster) -> dict[str, Document]:
 
 def joining(cluster: Cluster) -> list[str]:
     """Return the new Nodes whose agents have not reported yet. The controller creates their empty Infos."""
-    controller = next(iter(cluster.controllers.values()), {})
+    controller: Document = next(iter(cluster.controllers.values()), {})
     return [
         name
         for name, info in agents(cluster).items()
