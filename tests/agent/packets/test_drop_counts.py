@@ -89,7 +89,8 @@ async def test_dns_responses_that_the_agents_queue_refuses_are_counted(
     agent: HandlingAgent,
 ) -> None:
     handled = Counter[int]()
-    agent.packet_ins.on(Category.DNS, lambda _: handled.update([Category.DNS]), rate=1)
+    agent.packet_ins.rate = 1
+    agent.packet_ins.on(Category.DNS, lambda _: handled.update([Category.DNS]))
     await restrict(agent, net.hosts["a"], server)
     with udp_socket(net.hosts["a"]) as sock:
         for number in range(SENT):
