@@ -104,7 +104,8 @@ class Egress(Feature, EgressProvider):
             self.local_ips = self.ips.egress.local_ips
         # With encryption, Egress depends on a feature that starts later.
         # After upstream's agent, the kernel's cached flows still set marks that stand for other Egress IPs.
-        is_independent = datapath.carry is None if datapath is not None else bool(node.egress_problem)
+        is_encrypted = agent.settings.encryption != "none"
+        is_independent = not is_encrypted if datapath is not None else bool(node.egress_problem)
         self.starts_early = is_independent and not agent.first_start
         self.egresses = self.ips.egress
         self.api_handlers = self.ips.answers
