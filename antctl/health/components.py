@@ -10,6 +10,7 @@ from antctl.api.controller import CONTROLLER_INFO, GATES_PATH
 from antctl.api.lookup import AGENT_INFOS, in_lab
 from antctl.errors import Forbidden
 from antctl.health.conditions import BETWEEN_NODES, HEARTBEAT, findings, for_installation, silence
+from antctl.health.joining import is_of_start
 from antctl.kube import manifests
 from antctl.kube.client import (
     AGENT,
@@ -94,9 +95,9 @@ def workload(
     pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
     pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
     problems = []
-    starting = {pod["spec"].get("nodeName") for pod in pods if _is_starting(pod)}.intersection(joining)
-    pods = [pod for pod in pods if pod["spec"].get("nodeName") not in starting]
-    awaited = len(set(joining) - {pod["spec"].get("nodeName") for pod in pods})
+    missing = len(set(joining) - set(map(_node_of, pods)))
+    starting = [pod for pod in pods if _node_of(pod) in joining and _is_starting(pod)]
+    pods = [pod for pod in pods if pod not in starting]
     for pod in pods:
         node = pod["spec"].get("nodeName")
         subject = f"{name} on {node or 'no Node'}"
@@ -113,9 +114,9 @@ def workload(
         f", {updated} up to date" if updated < desired else ""
     )
     if not problems and not (
-        ready <= desired <= ready + awaited
+        ready <= desired <= ready + len(starting) + missing
         and (desired or may_be_empty)
-        and (updated <= desired <= updated + awaited or not rolls)
+        and (updated <= desired <= updated + missing or not rolls)
     ):
         reason = "the rollout has not finished" if desired else "it has no Pods"
         problems.append(
@@ -124,6 +125,14 @@ def workload(
     if not problems:
         summary += f", {containers(found)[0]['image']}"
     return Component(summary, problems, complete=bool(problems) or ready == desired)
+
+
+def _node_of(pod: Object) -> str:
+    """Until a DaemonSet's Pod is scheduled, only its affinity names its Node."""
+    affinity = pod["spec"].get("affinity", {}).get("nodeAffinity", {})
+    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", {}).get("nodeSelectorTerms", ())
+    names = (name for term in terms for each in term.get("matchFields", ()) for name in each["values"])
+    return str(pod["spec"].get("nodeName") or next(names, ""))
 
 
 def _is_starting(pod: Object) -> bool:
@@ -191,9 +200,11 @@ def agents(
             problems[subject] = [Problem(subject, "the Node is unreachable", describe)]
             continue
         own, ready = Component("", []), condition(node, "Ready")
-        is_starting = name_of(node) in joining and (not conditions or ready.get("status") == "False")
-        if conditions or not is_starting:
-            own.add(subject, _own_findings(info, installing), agent_log(name_of(node), info))
+        found, is_starting = _own_findings(info, installing), False
+        if name_of(node) in joining:
+            lasting = [each for each in found if not is_of_start(each, info)]
+            found, is_starting = lasting, lasting != found or ready.get("status") == "False"
+        own.add(subject, found, agent_log(name_of(node), info))
         warnings += own.warnings
         if subject in problems:
             if own.problems and not silence(conditions):

@@ -20,6 +20,7 @@ ENCRYPTION: Final = "encryption"
 CONNECTIVITY: Final = "connectivity"
 HELD_PODS: Final = "held-pods"
 PATH_MTU: Final = "path-mtu"
+JOINING: Final = 300.0  # seconds in which a new Node may pull the image and start its agent
 
 
 class Finding(msgspec.Struct, frozen=True, omit_defaults=True):

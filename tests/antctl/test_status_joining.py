@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from agent.features.encryption.status import NEGOTIATING, Problem, Status
 from antctl.api.controller import CONTROLLER_INFO
 from antctl.api.mode import current
 from antctl.api.session import Session
@@ -41,7 +42,7 @@ def agents(tmp_path):
     """Returns a function that describes the Node "new" next to a healthy one, and returns the line Agents."""
     documents = {"/apis/reachability.antrea.io/v1alpha1/policystates": {"type": "BOOKMARK"}}
 
-    def check(pods=(), infos=(), age=1, installed=60, ready="False", allow_joining=True):
+    def check(pods=(), infos=(), age=1, installed=60, ready="False", allow_joining=True, outdated=0):
         new = {
             "metadata": metadata("new", age),
             "status": {"conditions": [{"type": "Ready", "status": ready}]},
@@ -57,7 +58,7 @@ def agents(tmp_path):
             "status": {
                 "observedGeneration": 1,
                 "desiredNumberScheduled": 2,
-                "updatedNumberScheduled": 1 + len(pods),
+                "updatedNumberScheduled": 1 + len(pods) - outdated,
             },
         }
         kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
@@ -88,6 +89,55 @@ def test_no_stage_of_joining_fails(agents):
 def test_otherwise_a_starting_agent_is_a_problem(agents, difference):
     [problem] = agents(**{"pods": [pod("new")], **difference}).problems
     assert problem.subject == "antrea-agent on new"
+
+
+def test_a_pod_that_is_not_scheduled_yet_is_recognized(agents):
+    terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["new"]}]}]
+    affinity = {
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+    }
+    assert agents([pod("new") | {"spec": {"affinity": affinity}}]).state == "Unknown"
+
+
+def test_a_joining_node_does_not_hide_a_rollout(agents):
+    assert [each.reason for each in agents([pod("new")], outdated=1).problems] == [
+        "the rollout has not finished"
+    ]
+
+
+def encrypting(name, status):
+    report = info(name, *status.findings())
+    report["agentConditions"].append(report["agentConditions"][0] | status.condition())
+    report["agentConditions"][0]["status"] = "True"
+    return report
+
+
+async def test_a_new_agent_may_negotiate_keys_but_not_fail_to(agents):
+    status = Status("IPsec")
+    for problem, state in (NEGOTIATING, "Unknown"), (Problem("AuthenticationFailed", "wrong key"), "Problem"):
+        status.update({"old": problem})
+        assert agents([pod("new", True)], [encrypting("new", status)], ready="True").state == state
+
+
+async def test_other_agents_wait_for_the_keys_of_a_joining_node(monkeypatch):
+    status, no_key = Status("WireGuard"), Problem("NoPublicKey", "it has no key")
+    cluster = Cluster("test", None, None, ["default"], None)
+    cluster.controllers.put(("", "antrea-controller"), {"metadata": metadata("antrea-controller", 60)})
+    cluster.agents.put(("", "new"), {"metadata": metadata("new", 1)})
+
+    def alarms():
+        cluster.agents.put(("", "old"), encrypting("old", status))
+        return [each.who for each in findings(cluster) if each.what == "Not encrypted"]
+
+    status.update({})
+    status.update({"new": no_key})
+    assert (status.condition()["status"], status.findings(), alarms()) == ("False", [], [])
+    with monkeypatch.context() as later:
+        later.setattr("agent.features.encryption.status.JOINING", 0)
+        assert alarms() == ["Node old"]
+    status.update({"new": None})
+    status.update({"new": no_key})
+    assert alarms() == ["Node old"], "it has joined"
 
 
 def test_a_failure_that_the_new_agent_reports_counts_at_once(agents):

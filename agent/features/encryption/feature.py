@@ -17,6 +17,7 @@ from agent.host.nft import NftError, Table
 from agent.net.tunnels import Tunnels
 from runtime.backoff import Backoff
 from runtime.errors import ConfigurationError
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
@@ -53,6 +54,9 @@ class Encryption(Feature):
         agent.host.watch.follow(HostSubscription(self._guard_loop.trigger, tables=(self._guard.table,)))
         self._addresses: list[object] | None = None  # Node addresses at the last pass
         agent.nodes.on_change(self._follow_addresses)
+
+    def findings(self) -> list[Finding]:
+        return self.status.findings()
 
     async def restore(self) -> None:
         """Install the nftables rules that drop unencrypted traffic, before any tunnel flow is installed.

@@ -9,7 +9,9 @@ from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
 from apis.antrea.agentinfos import AgentCondition
-from runtime import log, metrics
+from apis.antrea.health import JOINING, of_conditions
+from runtime import health, log, metrics
+from runtime.loopclock import loop_time
 from runtime.text import abbreviate
 
 logger = log.get(__name__)
@@ -51,6 +53,7 @@ class Status(Collector):
         self._peers: Mapping[str, Problem | None] | None = None
         self._own: Problem | None = None
         self._gap: Problem | None = None
+        self._joined: dict[str, float] = {}  # when a peer appeared, until it is first established
         self.dropped: dict[str, int] = {}  # packets, by reason
 
     def update(self, peers: Mapping[str, Problem | None], own: Problem | None = None) -> None:
@@ -62,6 +65,9 @@ class Status(Collector):
         for problem, names in _grouped(changed).items():
             say = logger.info if problem in (None, NEGOTIATING) else logger.warning
             say("%s: %s", self._mode, _sentence(problem, names))
+        if self._peers is not None:
+            self._joined |= dict.fromkeys(peers.keys() - before.keys(), loop_time())
+            self._joined = {name: at for name, at in self._joined.items() if peers.get(name)}
         self._peers, self._own = peers, own
 
     def set_gap(self, gap: Problem | None) -> None:
@@ -70,8 +76,19 @@ class Status(Collector):
             logger.warning("%s: %s", self._mode, gap.message)
         self._gap = gap
 
+    def findings(self) -> list[health.Finding]:
+        """Return what the condition says, except about the Nodes that are joining."""
+        joining = {name for name, at in self._joined.items() if loop_time() - at < JOINING}
+        peers = {name: problem for name, problem in (self._peers or {}).items() if name not in joining}
+        return [
+            health.Finding(each.component, each.cause) for each in of_conditions([self._condition(peers)])
+        ]
+
     def condition(self) -> dict[str, str]:
-        groups = _grouped(self._peers or {})
+        return self._condition(self._peers or {})
+
+    def _condition(self, peers: Mapping[str, Problem | None]) -> dict[str, str]:
+        groups = _grouped(peers)
         problems = sorted(filter(None, groups), key=lambda problem: (problem == NEGOTIATING, problem))
         sentences = [_sentence(each, groups[each]) for each in (*problems[:NAMED], None) if each in groups]
         if self._own is not None:

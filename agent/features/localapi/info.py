@@ -16,7 +16,7 @@ from agent.host.localaddresses import LocalAddresses
 from agent.net.model import NodeConfig
 from apis.antrea import connectivity, packetpath, pathmtu, sourcenat
 from apis.antrea.agentinfos import AgentCondition
-from apis.antrea.health import of_conditions
+from apis.antrea.health import ENCRYPTION, of_conditions
 from client import healthreport
 from client.overwrite import keep_updated, overwrite
 from client.resources import AGENT_INFOS
@@ -98,10 +98,11 @@ class AgentInfo:
         return [{**each, "lastHeartbeatTime": now} for each in by_type.values()]
 
     def findings(self) -> list[health.Finding]:
-        """Return a finding for each condition that is not true."""
+        """Return a finding for each condition that is not true. Encryption reports its own."""
         return [
             health.Finding(each.component, each.cause, each.remedy)
             for each in of_conditions(self._checked().values())
+            if each.component != ENCRYPTION
         ]
 
     def _checked(self) -> dict[str, dict[str, str]]:

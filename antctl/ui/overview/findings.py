@@ -73,9 +73,8 @@ def is_ready(endpoint: Document) -> bool:
 
 def findings(cluster: Cluster) -> Iterator[Finding]:
     yield from _of_controllers(cluster)
-    every = agents(cluster)
-    for name in joining(cluster):
-        del every[name]
+    starting = set(joining(cluster))
+    every = {name: info for name, info in agents(cluster).items() if name not in starting}
     running = {name for name, info in every.items() if not conditions.silence(conditions.conditions_of(info))}
     for name, info in every.items():
         for each in conditions.findings(info, running):
@@ -88,11 +87,12 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
         with suppress(Unclear):
             for sentence in encryption.problems(infos, mode):
                 name, _, why = sentence.partition(": ")
-                yield Finding("bad", "Not encrypted", f"Node {name}", f"{mode}: {why}")
+                if name not in starting and not _waits_for_joining_node(every.get(name, {})):
+                    yield Finding("bad", "Not encrypted", f"Node {name}", f"{mode}: {why}")
     yield from dict.fromkeys(_address_findings(cluster))  # the addresses of an Egress can share a finding
     for policy in cluster.policies.search():
         standing = cluster.realization.of(policy)
-        if standing.tone in ("warn", "bad"):
+        if standing.tone in ("warn", "bad") and not (starting and standing.word == "Realizing"):
             yield Finding(
                 standing.tone,
                 "Not realized",
@@ -100,6 +100,14 @@ def findings(cluster: Cluster) -> Iterator[Finding]:
                 standing.why,
                 address("/policies", policy=policy.reference),
             )
+
+
+def _waits_for_joining_node(info: Document) -> bool:
+    """Return whether the agent's encryption is incomplete, but the agent does not count that as a problem."""
+    by_conditions = health.of_conditions(conditions.conditions_of(info))
+    return any(each.component == health.ENCRYPTION for each in by_conditions) and not any(
+        each.component == health.ENCRYPTION for each in conditions.reported(info)
+    )
 
 
 def of_report(report: Report) -> Iterator[Finding]:
