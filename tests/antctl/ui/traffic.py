@@ -52,6 +52,8 @@ def application(copies: int, one_namespace: bool = False) -> Iterator[Flow]:
 
 
 async def _empty_cluster(ctx: Context) -> web.StreamResponse:
+    if ctx.info.name and not ctx.info.subresource:
+        raise web.HTTPNotFound
     if ctx.info.verb != "watch":
         empty = [] if ctx.info.subresource else {"metadata": {"resourceVersion": "1"}, "items": []}
         return web.json_response(empty)
