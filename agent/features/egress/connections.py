@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Collection, Iterable, Sequence
+from pathlib import Path
 
 from agent.core.conntrack.entries import BRIDGE_ZONES, HOST_ZONE, Correction, Entry, Judge
 from agent.core.conntrack.reconciler import ConntrackReconciler, Pending
 from agent.core.interfaces import InterfaceStore
 from agent.datapath.pipeline import registers as r
 from agent.features.egress.mark_flows import tunnel_key
+from agent.features.egress.recent_ips import RecentIPs
 from agent.features.egress.usage import Usage
 from agent.net.model import IPAddress
 from agent.net.packet import address
@@ -30,7 +32,9 @@ class EgressConnections:
         reconciler: ConntrackReconciler,
         interfaces: InterfaceStore,
         usages: Callable[[], Sequence[Usage]],
+        recent_ips: Path | None = None,
     ) -> None:
+        self._recent = RecentIPs(recent_ips)
         self._interfaces = interfaces
         self._usages = usages
         self._host_ips: set[bytes] = set()
@@ -46,10 +50,13 @@ class EgressConnections:
         self._host_ips = {ip.packed for ip in host_ips}
         before, self._ips = self._ips, {local.ip.packed for local in usage.decision.ips}
         self._changed.add(ip.packed for ip in leaving)
+        if self._applied is None:
+            self._changed.add(self._recent.ips)
         if self._applied != (applied := (usage.decision.pods, usage.decision.ips, usage.excepted)):
             self._applied = applied
             self._changed.add(before | self._ips)
             self._reconciler.request()
+        self._recent.replace({*self._ips, *self._changed.current()})
 
     def judge(self) -> Judge | None:
         if self._reconciler.starting:  # the Pods of Egresses may be unknown, and still have their flows
@@ -57,6 +64,7 @@ class EgressConnections:
         usages, changed = list(self._usages()), self._changed.current()
         if self._applied is None:
             return None
+        self._recent.replace({*self._ips, *changed})
         existing = {ip.packed for usage in usages for each in usage.egresses.values() if (ip := each.ip)}
         pods = {ip.packed: pod.key for pod in self._interfaces for ip in pod.ips}
 

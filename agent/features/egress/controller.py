@@ -67,6 +67,7 @@ class EgressController:
         *,
         marks: Path | None = None,
         numbers: Path | None = None,
+        recent_ips: Path | None = None,
         default_limit: int = 255,
         separate_subnets: bool = True,
         traffic_shaping: bool = False,
@@ -74,7 +75,7 @@ class EgressController:
         refusals: UnassignableIPReporter | None = None,
         handover: Handover | None = None,
     ) -> None:
-        """Create the reconciler. ``marks`` and ``numbers`` are the files that persist those of Egress IPs.
+        """Create the reconciler. ``marks``, ``numbers`` and ``recent_ips`` are files about Egress IPs.
 
         ``joining`` is the timeout for joining the gossip cluster.
         """
@@ -104,7 +105,9 @@ class EgressController:
         self._placed: tuple[Any, Mapping[str, Placement]] | None = None  # cached inputs and result
         self._done = Decision()
         self._usages = [Usage(node)]  # newest first: during a pass, OVS can have the flows of two decisions
-        self._connections = EgressConnections(datapath.conntrack, interfaces, lambda: self._usages)
+        self._connections = EgressConnections(
+            datapath.conntrack, interfaces, lambda: self._usages, recent_ips
+        )
         self._numbered: dict[int, UsedEgress] = {}  # includes released numbers, which connections still have
         # IPs that may be assigned. Differs from ``_done`` after an interrupted pass.
         self._linked: dict[IPAddress, Subnet | None] = {}

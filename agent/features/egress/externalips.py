@@ -17,7 +17,7 @@ from agent.core.api.handlers import Handler as Answer
 from agent.core.interfaces import InterfaceStore
 from agent.core.services.watches import ServiceWatches
 from agent.datapath.pipeline.programmer import FlowProgrammer
-from agent.features.egress import views
+from agent.features.egress import recent_ips, views
 from agent.features.egress.controller import EgressController
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import (
@@ -146,6 +146,7 @@ class ExternalIPs:
                 self._reporter,
                 marks=settings.run_dir / MARKS_FILE,
                 numbers=settings.run_dir / "egress-numbers",
+                recent_ips=settings.run_dir / recent_ips.FILE,
                 default_limit=settings.config.egress.most_ips,
                 separate_subnets=settings.gates.enabled("EgressSeparateSubnet"),
                 traffic_shaping=settings.gates.enabled("EgressTrafficShaping"),
