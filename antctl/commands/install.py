@@ -200,7 +200,7 @@ def _status(session: Session, wait: float, form: str) -> None:
     from antctl.status import reporting
 
     kube = Kube(session)
-    report = reporting.wait(kube, wait, _progress) if wait else reporting.collect(kube, allow_joining=True)
+    report = reporting.wait(kube, wait, _progress) if wait else reporting.snapshot(kube)
     components = [{"name": name, **dataclasses.asdict(each)} for name, each in report.items()]
     document = {"healthy": reporting.is_healthy(report), "components": components}
     click.echo(output.write(document, form, lambda _: reporting.to_text(report)), nl=False)

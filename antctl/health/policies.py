@@ -46,7 +46,9 @@ def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
     for short, plural in (("acnp", "clusternetworkpolicies"), ("annp", "networkpolicies")):
         for policy in kube.items(f"/apis/crd.antrea.io/v1beta1/{plural}"):
             metadata, phase = policy["metadata"], policy.get("status", {}).get("phase") or "Pending"
-            if phase != "Realized" and not (phase == "Realizing" and metadata["uid"] in unchecked):
+            if phase == "Realizing" and unmoved and metadata["uid"] in states:
+                unchecked.add(metadata["uid"])  # the status can be older or newer than the state
+            elif phase != "Realized":
                 scope = f" -n {metadata['namespace']}" if short == "annp" else ""
                 subject = f"Antrea{policy['kind']} {_qualified_name(metadata)}"
                 remedy = f"kubectl describe {short} {name_of(policy)}{scope}"

@@ -45,7 +45,21 @@ _HALFWAY: dict[str, str] = {
 Report = dict[str, Component]
 
 
-def collect(kube: Kube, policies: bool = True, allow_joining: bool = False) -> Report:
+def snapshot(kube: Kube) -> Report:
+    """Return a report in which joining Nodes need not be ready. Raises CommandError."""
+    report = collect(kube, joining=(joining := _joining(kube)))
+    if not is_healthy(report) and not (now := _joining(kube)) <= joining:  # a Node joined during the checks
+        return collect(kube, joining=now)
+    return report
+
+
+def _joining(kube: Kube) -> frozenset[str]:
+    with suppress(Forbidden):  # the line of the agents reports it
+        return frozenset(joining_nodes(kube))
+    return frozenset()
+
+
+def collect(kube: Kube, policies: bool = True, joining: frozenset[str] = frozenset()) -> Report:
     """Raises CommandError if the cluster is unreachable or antrea-py is not installed."""
     record, trace = None, ""
     with suppress(Forbidden):  # to the roles of earlier releases
@@ -54,9 +68,6 @@ def collect(kube: Kube, policies: bool = True, allow_joining: bool = False) -> R
     stages = {name_of(node): migration.stage_of(node) for node in kube.linux_nodes()} if record else {}
     is_finishing = record is not None and record.phase is migration.Phase.FINISHING
     unmoved = {node for node, stage in stages.items() if stage != Stage.MOVED and not is_finishing}
-    joining: set[str] = set()
-    with suppress(Forbidden):  # the line of the agents reports it
-        joining = joining_nodes(kube) if allow_joining else joining
     daemon_set = partial(components.workload, may_be_empty=bool(unmoved), joining=joining)
     if not record and not any(map(kube.get, (CONTROLLER, AGENT, CONTROLLER_INFO))):
         raise CommandError(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from itertools import chain, repeat
 
 import pytest
 
@@ -19,6 +20,8 @@ from antctl.ui.overview.findings import findings, joining
 from client.resources import AGENT_INFOS, NODES, PODS
 from tests.antctl.server import FixedServer, write_kubeconfig
 from tests.antctl.test_status_findings import BROKEN, info
+
+POLICY_STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 
 
 def metadata(name, minutes):
@@ -40,7 +43,7 @@ def pod(node, ready=False, restarts=0):
 @pytest.fixture
 def agents(tmp_path):
     """Returns a function that describes the Node "new" next to a healthy one, and returns the line Agents."""
-    documents = {"/apis/reachability.antrea.io/v1alpha1/policystates": {"type": "BOOKMARK"}}
+    documents = {POLICY_STATES: {"type": "BOOKMARK"}}
 
     def check(pods=(), infos=(), age=1, installed=60, ready="False", allow_joining=True, outdated=0):
         new = {
@@ -62,7 +65,7 @@ def agents(tmp_path):
             },
         }
         kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
-        return reporting.collect(kube, allow_joining=allow_joining)["Agents"]
+        return (reporting.snapshot if allow_joining else reporting.collect)(kube)["Agents"]
 
     with closing(FixedServer(lambda path, _: (200, json.dumps(documents.get(path, {})).encode()))) as server:
         yield check
@@ -151,3 +154,31 @@ def test_the_overview_waits_for_a_joining_node():
         cluster.agents.put(("", name), {"metadata": metadata(name, age)})
     assert joining(cluster) == ["new"]
     assert [each.who for each in findings(cluster) if each.who.startswith("Agent")] == ["Agent of late"]
+
+
+@pytest.mark.parametrize(
+    ("lists_before", "pending", "state"),
+    [(0, ["new"], "Unknown"), (0, [], "Unknown"), (1, ["new"], "Unknown"), (0, ["new", "old"], "Problem")],
+    ids=["pending", "the status lags", "the Node appears during the checks", "another Node is pending"],
+)
+def test_a_policy_need_not_be_realized_on_a_joining_node(tmp_path, lists_before, pending, state):
+    nodes = [{"metadata": metadata("old", 90)}, {"metadata": metadata("new", 1)}]
+    node_lists = chain([nodes[:1]] * lists_before, repeat(nodes))
+    policy = {"metadata": {"name": "p", "uid": "p"}, "kind": "Policy", "status": {"phase": "Realizing"}}
+    events = [
+        {"type": "ADDED", "object": {"metadata": {"name": "p"}, "pendingNodes": pending, "failures": []}},
+        {"type": "BOOKMARK"},
+    ]
+    documents = {
+        CONTROLLER_INFO: [{"metadata": metadata("antrea-controller", 60)}],
+        "/apis/crd.antrea.io/v1beta1/clusternetworkpolicies": [{"items": [policy]}],
+        POLICY_STATES: events,
+    }
+
+    def answer(path, _):
+        found = [{"items": next(node_lists)}] if path == NODES.path() else documents.get(path, [{}])
+        return 200, "\n".join(map(json.dumps, found)).encode()
+
+    with closing(FixedServer(answer)) as server:
+        kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
+        assert reporting.snapshot(kube)["Policies"].state == state
