@@ -246,6 +246,8 @@ class Checkpoints:
             self._queue.put(Operation(_RELEASE, ("", ""), None))
         spanned = self._stores.spanned_nodes(ADDRESS_GROUPS)
         for node in self._deleted_nodes - self.progress.connected - spanned:
+            if node in self.pods.lingering or any(self._markers.known(node)):
+                continue  # its agent may still confirm that its Pods are disconnected
             self._deleted_nodes.remove(node)
             self.progress.forget(node)
             self.pods.forget_node(node)

@@ -8,12 +8,13 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Final
 
 from msgspec.structs import replace
 
 from apis import announcements
 from apis.addresses import AddressError, from_bytes, to_bytes
-from apis.controlplane.holds import EndedPod, Ports, version_of
+from apis.controlplane.holds import Acknowledgement, EndedPod, Ports, version_of
 from apis.kubernetes.core import Namespace, Pod, PodIP, PodStatus
 from computation.graph import Graph
 from computation.peers import addresses_of
@@ -22,6 +23,9 @@ from controller.core.informers.inputs import Key
 from controller.core.pods.addresses import AddressOwners, Standing
 from controller.core.pods.progress import Progress
 from runtime.loopclock import loop_time
+
+# Seconds that a deleted Node's agent has to disconnect an ended Pod. It may be connected to another replica.
+DELETED_NODE_GRACE: Final = 10.0
 
 
 @dataclass(slots=True)
@@ -33,6 +37,11 @@ class Lingering:
     terminated: Pod | None  # the Pod object, unless it is deleted
     version: int | None = None
     since: float = field(default_factory=loop_time)
+
+    def is_confirmed_by(self, last: Acknowledgement | None) -> bool:
+        if last is None or self.version is None:
+            return False
+        return self.version <= last.position.version and self.pod.ip not in last.running
 
 
 @dataclass(slots=True)
@@ -195,9 +204,8 @@ class PodTracker:
 
     def _will_confirm(self, node: str) -> bool:
         """Return whether the Node's agent can be expected to confirm that it has disconnected a Pod."""
-        exists = node in self.addresses.cidrs or node in self._progress.connected
         known = node in self._announcing or node in self._progress.acknowledged.values
-        return exists and known and self._progress.position(node) is not None
+        return known and self._progress.position(node) is not None
 
     def _lingers(self, key: Key, endpoint: Endpoint) -> bool:
         return key in self.lingering.get(endpoint.node, ())
@@ -224,14 +232,12 @@ class PodTracker:
         pods = self.lingering.get(node, {})
         if not pods or not self._will_confirm(node):
             return list(pods)
-        if (last := self._progress.acknowledged.values.get(node)) is None:
-            return []
+        last = self._progress.acknowledged.values.get(node)
+        may_be_gone = node not in self.addresses.cidrs and node not in self._progress.connected
         return [
             key
             for key, each in pods.items()
-            if each.version is not None
-            and each.version <= last.position.version
-            and each.pod.ip not in last.running
+            if each.is_confirmed_by(last) or (may_be_gone and loop_time() > each.since + DELETED_NODE_GRACE)
         ]
 
     def release_disconnected(self, node: str) -> None:

@@ -68,6 +68,14 @@ class Replica:
             await asyncio.sleep(0)
             await self.pump.ask(step for step in ())
 
+    async def tidy(self):
+        """Run the periodic clean-up once."""
+        self.checkpoints.tidy.trigger_now()
+        task = asyncio.create_task(self.checkpoints.tidy.run())
+        await self.settle()
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
     async def event(self, kind, name, event="MODIFIED", metadata=(), **body):
         self.version += 1
         metadata = {

@@ -8,6 +8,7 @@ import pytest
 
 from apis.announcements import current_addresses
 from apis.kubernetes.core import ANNOUNCED, PodCondition, PodIP, PodStatus
+from controller.core.pods import tracker
 from controller.core.pods.holds import Refused
 
 A, B, C = "10.0.1.5", "10.0.1.6", "10.0.1.7"
@@ -87,17 +88,32 @@ async def test_an_ended_pod_stays_a_peer_until_its_agent_has_disconnected_it(rep
     assert replica.graph.has_namespace("default") == (how != "with its Namespace")
 
 
-@pytest.mark.parametrize("cause", ["the Node is deleted", "the agent is rolled back"])
-async def test_an_ended_pod_leaves_if_no_confirmation_can_come(replica, cause):
+async def test_an_ended_pod_leaves_if_its_agent_is_rolled_back(replica):
     await replica.rule("vault", "Drop", "job")
     await replica.put("job", "n1", A)
     await replica.delete("job")
-    if cause == "the Node is deleted":
-        await replica.event("nodes", "n1", "DELETED")
-    else:
-        replica.progress.acknowledged.put("n1", None)
-        await replica.settle()
+    replica.progress.acknowledged.put("n1", None)
+    await replica.settle()
     assert replica.peers() == []
+
+
+@pytest.mark.parametrize("end", ["its agent confirms through another replica", "the time is up"])
+async def test_a_deleted_nodes_ended_pod_stays_a_peer_for_a_while(replica, end, monkeypatch):
+    await replica.rule("vault", "Drop", "job")
+    await replica.put("job", "n1", A)
+    await replica.event("nodes", "n1", "DELETED")
+    await replica.tidy()
+    await replica.delete("job")
+    await replica.tidy()
+    assert replica.peers() == [A]
+    if end == "the time is up":
+        monkeypatch.setattr(tracker, "DELETED_NODE_GRACE", -1)
+    else:
+        await replica.acknowledge("n1")
+    await replica.tidy()
+    assert replica.peers() == []
+    await replica.tidy()
+    assert "n1" not in replica.progress.acknowledged.values
 
 
 async def test_the_position_waits_for_a_new_pods_namespace(replica):
