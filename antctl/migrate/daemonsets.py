@@ -95,6 +95,28 @@ def pods(kube: Kube, daemon_set: Object, nodes: Sequence[str] | None = None) -> 
     return [pod for pod in found if nodes is None or pod["spec"].get("nodeName") in names]
 
 
+def delete_unscheduled(kube: Kube, daemon_set: Object, nodes: Sequence[str]) -> None:
+    """Delete a DaemonSet's Pods that wait to be scheduled to these Nodes.
+
+    Such a Pod can remain after its Node stops matching the DaemonSet. It then prevents a new Pod, and the
+    scheduler may take five minutes to try it again.
+    """
+    for pod in pods(kube, daemon_set):
+        owners = {(each["kind"], each["name"]) for each in pod["metadata"].get("ownerReferences", ())}
+        is_waiting = ("DaemonSet", name_of(daemon_set)) in owners and not pod["spec"].get("nodeName")
+        if is_waiting and _intended_nodes(pod).intersection(nodes):
+            kube.delete(path_of(pod | {"apiVersion": "v1", "kind": "Pod"}))
+
+
+def _intended_nodes(pod: Object) -> set[str]:
+    """Return the Node names in a Pod's affinity, where the DaemonSet controller writes the Pod's Node."""
+    required = pod["spec"].get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {})
+    fields = (
+        field for term in required.get("nodeSelectorTerms", ()) for field in term.get("matchFields", ())
+    )
+    return {name for field in fields for name in field["values"]}
+
+
 def wait_until_gone(kube: Kube, daemon_sets: Sequence[Object], nodes: Sequence[str], timeout: float) -> None:
     def remaining() -> list[str]:
         return [objects.qualified(pod) for each in daemon_sets for pod in pods(kube, each, nodes)]

@@ -288,6 +288,7 @@ class Upstream(Method):
         if working := self.nodes.at(Stage.MOVED, among=nodes):  # upstream's agent must be able to start
             self.commands.steps(working, "check-space")
         self._vacate(nodes[0], forward=False)
+        daemonsets.delete_unscheduled(self.kube, self._previous, nodes)
 
     def prepare_for_previous(self, nodes: list[str]) -> None:
         daemonsets.wait_until_gone(self.kube, [self._previous], nodes, self.timeout)

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from antctl.install import existing
-from antctl.kube.client import AGENT, CONTROLLER, Kube, name_of
+from antctl.kube.client import AGENT, CONTROLLER, CORE, Kube, name_of
 from antctl.main import run
 from antctl.status.migration import RECORD, Phase, Record
 from client.resources import EXTERNAL_IP_POOLS
@@ -95,6 +95,27 @@ def test_released_migration_rolls_back(cluster: Cluster, kube: Kube, migrate, me
         assert kube.get(path).get("spec") == saved.get(path, {}).get("spec"), path
     assert "policy.antrea.io" not in cluster.kubectl("get", "netpol", "-o", "json").stdout
     assert_no_marks_are_left(kube)
+
+
+def test_rollback_deletes_upstreams_unscheduled_pod_for_the_returning_node(
+    cluster: Cluster, kube: Kube, migrate
+) -> None:
+    (moved,) = load(cluster, kube, "upstream").moved
+    previous = kube.get(f"{AGENT}-previous")
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": name_of(previous)}
+    owner |= {"uid": previous["metadata"]["uid"], "controller": True}
+    cluster.kubectl("-n", "kube-system", "create", "serviceaccount", "waiting")
+    pods = {"stale": (moved, [owner]), "for-another-node": ("new", [owner]), "without-owner": (moved, [])}
+    for name, (node, owners) in pods.items():
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+        affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+        spec = {"affinity": {"nodeAffinity": affinity}, "serviceAccountName": "waiting"}
+        spec["containers"] = [{"name": "a", "image": "a"}]
+        labels = previous["spec"]["selector"]["matchLabels"]
+        metadata = {"name": name, "labels": labels, "ownerReferences": owners}
+        kube.create(f"{CORE}/pods", {"metadata": metadata, "spec": spec})
+    migrate("--rollback", f"--nodes={moved}")
+    assert pods.keys() - set(map(name_of, kube.items(f"{CORE}/pods"))) == {"stale"}
 
 
 def test_new_flags_and_an_unfinished_installation_need_this_versions_image(

@@ -36,7 +36,8 @@ def test_it_recovers_from_deleted_and_stopped_parts(bed: Bed) -> None:
     cluster.kubectl("label", "node", moved, f"{LABEL}-")
     assert f"antctl migrate --nodes {moved}" in migrate(cluster, "--rollback", fails=True)
     migrate(cluster, f"--nodes={moved}")
-    migrate(cluster, "--rollback", UNCHECKED)
+    with bed.guarantees(*EGRESS_IPS):
+        migrate(cluster, "--rollback", UNCHECKED)
     bed.wait_until_restored()
 
 
