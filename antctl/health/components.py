@@ -23,7 +23,7 @@ from antctl.kube.client import (
     containers,
     name_of,
 )
-from antctl.kube.pods import container_statuses, diagnose, is_unreachable
+from antctl.kube.pods import container_statuses, diagnose, is_unreachable, node_of
 from antctl.output import decode
 from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
@@ -95,8 +95,8 @@ def workload(
     pods = kube.items(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector)
     pods = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
     problems = []
-    missing = len(set(joining) - set(map(_node_of, pods)))
-    starting = [pod for pod in pods if _node_of(pod) in joining and _is_starting(pod)]
+    missing = len(set(joining) - set(map(node_of, pods)))
+    starting = [pod for pod in pods if node_of(pod) in joining and _is_starting(pod)]
     pods = [pod for pod in pods if pod not in starting]
     for pod in pods:
         node = pod["spec"].get("nodeName")
@@ -125,14 +125,6 @@ def workload(
     if not problems:
         summary += f", {containers(found)[0]['image']}"
     return Component(summary, problems, complete=bool(problems) or ready == desired)
-
-
-def _node_of(pod: Object) -> str:
-    """Until a DaemonSet's Pod is scheduled, only its affinity names its Node."""
-    affinity = pod["spec"].get("affinity", {}).get("nodeAffinity", {})
-    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", {}).get("nodeSelectorTerms", ())
-    names = (name for term in terms for each in term.get("matchFields", ()) for name in each["values"])
-    return str(pod["spec"].get("nodeName") or next(names, ""))
 
 
 def _is_starting(pod: Object) -> bool:

@@ -62,6 +62,14 @@ def _last_error(container: Object) -> str:
     return " ".join((found[1] if found else text.rpartition("\n")[2]).split())
 
 
+def node_of(pod: Object) -> str:
+    """Return the name of a DaemonSet Pod's Node. Until the Pod is scheduled, only its affinity has it."""
+    affinity = pod["spec"].get("affinity", {}).get("nodeAffinity", {})
+    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", {}).get("nodeSelectorTerms", ())
+    names = (name for term in terms for each in term.get("matchFields", ()) for name in each["values"])
+    return str(pod["spec"].get("nodeName") or next(names, ""))
+
+
 def is_ready(pod: Object) -> bool:
     return condition(pod, "Ready").get("status") == "True" and "deletionTimestamp" not in pod["metadata"]
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from antctl.errors import CommandError
 from antctl.kube.client import Kube, Object, abbreviate, annotation, condition, name_of, path_of, poll
-from antctl.kube.pods import IMAGE_ERRORS, container_statuses, diagnose
+from antctl.kube.pods import IMAGE_ERRORS, container_statuses, diagnose, node_of
 from antctl.migrate import objects
 from apis.antrea.migration import LABEL
 
@@ -104,17 +104,8 @@ def delete_unscheduled(kube: Kube, daemon_set: Object, nodes: Sequence[str]) -> 
     for pod in pods(kube, daemon_set):
         owners = {(each["kind"], each["name"]) for each in pod["metadata"].get("ownerReferences", ())}
         is_waiting = ("DaemonSet", name_of(daemon_set)) in owners and not pod["spec"].get("nodeName")
-        if is_waiting and _intended_nodes(pod).intersection(nodes):
+        if is_waiting and node_of(pod) in nodes:
             kube.delete(path_of(pod | {"apiVersion": "v1", "kind": "Pod"}))
-
-
-def _intended_nodes(pod: Object) -> set[str]:
-    """Return the Node names in a Pod's affinity, where the DaemonSet controller writes the Pod's Node."""
-    required = pod["spec"].get("affinity", {}).get("nodeAffinity", {}).get(_REQUIRED, {})
-    fields = (
-        field for term in required.get("nodeSelectorTerms", ()) for field in term.get("matchFields", ())
-    )
-    return {name for field in fields for name in field["values"]}
 
 
 def wait_until_gone(kube: Kube, daemon_sets: Sequence[Object], nodes: Sequence[str], timeout: float) -> None:
