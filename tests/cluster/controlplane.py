@@ -9,6 +9,7 @@ from ipaddress import ip_network
 from pathlib import Path
 
 from tests.cluster import variant
+from tests.cluster.lan import LAN
 from tests.cluster.machine import Machine
 from tests.kubernetes import binaries
 from tests.kubernetes.keys import Keys
@@ -25,11 +26,6 @@ kind: Policy
 omitStages: [RequestReceived]
 rules: [{level: Metadata, users: ["system:serviceaccount:kube-system:antrea-agent"]}]
 """
-
-
-def ipv6_of(address: str) -> str:
-    """Return the IPv6 address that the machine with this IPv4 address has in a dual-stack cluster."""
-    return "fd00:{}:{}:{}::{}".format(*address.split("."))
 
 
 class ControlPlane:
@@ -50,18 +46,7 @@ class ControlPlane:
         self.admin = self.keys.user(directory / "admin.kubeconfig", "kubernetes-admin", ["system:masters"])
         self.machine = Machine("cp", directory / "cp")
         self.audit_log = self.machine.directory / "audit.jsonl"  # the requests of the agents
-        self.machine.shell(
-            """
-            ip link add nodes address 02:00:00:00:00:01 type bridge mcast_snooping 0
-            ip addr add "$1/24" dev nodes
-            ip link set nodes up
-            sysctl -qw net.ipv4.ip_forward=1
-            """,
-            self.address,
-        )
-        if variant.DUAL_STACK:
-            script = 'ip addr add "$1/64" dev nodes nodad; sysctl -qw net.ipv6.conf.all.forwarding=1'
-            self.machine.shell(script, ipv6_of(self.address))
+        self._lan = LAN(self.machine, self.address)
         self._start_storage()
         self._start_apiserver()
         self.machine.wait_for_success(*self.command("get", "--raw", "/readyz"))
@@ -156,24 +141,4 @@ class ControlPlane:
 
     def connect(self, node: Machine, address: str) -> None:
         """A node gets eth0, with an address on the nodes' network."""
-        self.machine.shell(
-            """
-            ip link add "$1" type veth peer name eth0
-            ip link set "$1" master nodes up
-            """,
-            node.name,
-        )
-        # Process ids mean something outside only, so only the machine's network is entered.
-        enter = ["nsenter", "--target", str(self.machine.pid), "--net"]
-        subprocess.run([*enter, "ip", "link", "set", "eth0", "netns", str(node.pid)], check=True, timeout=60)
-        node.shell(
-            """
-            ip addr add "$1/24" dev eth0
-            ip link set eth0 up
-            ip route add default via "$2"
-            """,
-            address, self.address,
-        )  # fmt: skip
-        if variant.DUAL_STACK:
-            script = 'ip addr add "$1/64" dev eth0 nodad; ip route add ::/0 via "$2"'
-            node.shell(script, ipv6_of(address), ipv6_of(self.address))
+        self._lan.connect(node, address)

@@ -9,7 +9,7 @@ import fcntl
 import hashlib
 import json
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -55,6 +55,7 @@ EXTRACT = """for package in "$0"/*.deb; do
 done"""
 AGNHOST_COMMAND = {"entrypoint": ["/agnhost"], "cmd": ["pause"]}
 Commands = dict[str, dict[str, list[str]]]  # the "entrypoint" and "cmd" of each image, by its name
+Files = Mapping[str, str | bytes | Path]
 
 
 def archives() -> list[Path]:
@@ -74,10 +75,10 @@ def of_policy_suite() -> Path:
     return build({f"{SUITE}/agnhost:2.45": AGNHOST_COMMAND}, files, TOOLS)
 
 
-def build(commands: Commands, files: dict[str, str | bytes], packages: Sequence[str] = ()) -> Path:
+def build(commands: Commands, files: Files, packages: Sequence[str] = ()) -> Path:
     """Return an archive of images with the same files, rebuilt if the arguments or this module change.
 
-    ``files`` maps each path to its content, or to a name for ``programs.require``.
+    ``files`` maps each path to its content, to a file to copy, or to a name for ``programs.require``.
     Raises binaries.Unavailable, OSError and CalledProcessError.
     """
     cache = programs.directory() / "images"
@@ -94,7 +95,8 @@ def build(commands: Commands, files: dict[str, str | bytes], packages: Sequence[
                 if packages:
                     add_tools(root, packages)
                 for path, each in files.items():
-                    _add(root / path, programs.require(each).read_bytes() if isinstance(each, str) else each)
+                    source = programs.require(each) if isinstance(each, str) else each
+                    _add(root / path, source.read_bytes() if isinstance(source, Path) else source)
                 _commit(root, commands, Path(scratch)).rename(archive)
     return archive
 

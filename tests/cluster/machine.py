@@ -7,6 +7,7 @@ ends this process ends the machine: the kernel ends all that runs in it, and tak
 from __future__ import annotations
 
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Any
 
@@ -25,15 +26,20 @@ umount -a -l -t nsfs || test -z "$(findmnt -t nsfs)"
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
 disk=$1
-shift
+for place in $2; do
+    mkdir -p "$disk/changes$place" "$disk/work$place"
+    layers="lowerdir=$place,upperdir=$disk/changes$place,workdir=$disk/work$place"
+    mount -t overlay -o "$layers" overlay "$place"
+done
+shift 2
 for place in "$@"; do
     mkdir -p "$place" "$disk$place"
     mount --bind "$disk$place" "$place"
 done
 mount --make-rshared /
 echo ready
-trap '' CHLD
-exec cat
+# With SIGCHLD ignored, the kernel reaps orphans. dash's trap cannot ignore that signal.
+exec env --ignore-signal=CHLD cat
 """
 # What a node keeps, at the places where programs and hostPath volumes look for it.
 PLACES = (
@@ -48,17 +54,23 @@ class MachineError(Exception):
 
 
 class Machine:
-    """``directory`` is its own: its disk, and a log for each program."""
+    """``directory`` has its disk, and a log for each program. A later machine can start from the same one.
 
-    def __init__(self, name: str, directory: Path) -> None:
+    ``places`` are directories that begin empty. ``overlays`` begin with the host's files, and changes to them
+    go to the machine's disk.
+    """
+
+    def __init__(
+        self, name: str, directory: Path, places: Sequence[str] = PLACES, overlays: Sequence[str] = ()
+    ) -> None:
         self.name = name
         self.directory = directory
         self.logs = directory / "logs"
-        self.logs.mkdir(parents=True)
+        self.logs.mkdir(parents=True, exist_ok=True)
         self._spawned: dict[str, subprocess.Popen[bytes]] = {}
         with self._log("machine") as log:
             self._first = subprocess.Popen(
-                [*ALONE, "sh", "-c", START, name, str(directory / "disk"), *PLACES],
+                [*ALONE, "sh", "-c", START, name, str(directory / "disk"), " ".join(overlays), *places],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True,
             )  # fmt: skip
         assert self._first.stdout is not None

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.cluster import cgroups, images, imagestore, variant
-from tests.cluster.controlplane import ControlPlane, ipv6_of
+from tests.cluster.controlplane import ControlPlane
+from tests.cluster.lan import ipv6_of
 from tests.cluster.machine import Machine
 from tests.kubernetes import binaries
 
@@ -19,6 +20,16 @@ version = 2
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true
 """
+# kubelet's settings for a host that others use too: it may swap, be full, and have no limits to set.
+SHARED_HOST = {
+    "cgroupDriver": "cgroupfs",
+    "failCgroupV1": False,
+    "failSwapOn": False,
+    "enforceNodeAllocatable": [],
+    "localStorageCapacityIsolation": False,
+    "imageGCHighThresholdPercent": 100,
+    "evictionHard": {"memory.available": "100Mi"},
+}
 
 
 class Node:
@@ -77,14 +88,7 @@ class Node:
             "clusterDNS": [self._plane.dns_address],
             "clusterDomain": "cluster.local",
             "resolvConf": str(resolver),
-            "cgroupDriver": "cgroupfs",
             "cgroupRoot": cgroups.make(self.machine.directory),
-            # A machine that others use as well: it may swap, be full, and have no limits to set.
-            "failCgroupV1": False,
-            "failSwapOn": False,
-            "enforceNodeAllocatable": [],
-            "localStorageCapacityIsolation": False,
-            "imageGCHighThresholdPercent": 100,
-            "evictionHard": {"memory.available": "100Mi"},
             "maxPods": 200,
+            **SHARED_HOST,
         }

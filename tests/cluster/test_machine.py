@@ -43,3 +43,25 @@ def test_a_machine_has_a_network_files_and_processes_of_its_own(tmp_path: Path) 
             machine.run("false")
     finally:
         machine.end()
+
+
+def test_machine_reaps_orphans(tmp_path: Path) -> None:
+    machine = Machine("orphans", tmp_path / "orphans")
+    try:
+        pid = machine.shell("sleep 1000 >/dev/null 2>&1 & echo $!").strip()
+        machine.run("kill", pid)
+        wait_until(lambda: machine.run("kill", "-0", pid, check=False).returncode)
+    finally:
+        machine.end()
+
+
+def test_overlay_keeps_changes_from_the_host_and_survives_a_restart(tmp_path: Path) -> None:
+    (shared := tmp_path / "shared").mkdir()
+    (shared / "file").write_text("host\n")
+    for expected in ("host\nmine\n", "host\nmine\nmine\n"):
+        machine = Machine("private", tmp_path / "private", places=(), overlays=[str(shared)])
+        try:
+            assert machine.shell('echo mine >>"$1/file"; cat "$1/file"', str(shared)) == expected
+        finally:
+            machine.end()
+    assert (shared / "file").read_text() == "host\n"
