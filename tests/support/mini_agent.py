@@ -49,6 +49,7 @@ from agent.features.egress.flows import EgressFlows
 from agent.features.egress.model import Bandwidth, LocalIP, PodEgress
 from agent.features.egress.snat import SourceNAT
 from agent.host import veth
+from agent.host.foreign_addresses import ForeignAddresses
 from agent.host.mac_mark import MACMark
 from agent.host.netlink import Netlink
 from agent.net.model import NodeConfig
@@ -86,7 +87,7 @@ async def run(arguments: argparse.Namespace) -> None:
     if arguments.egress:
         egress = Egress(directory / "egress.json", node, programmer, interfaces, underlay, netlink)
         tasks.append(asyncio.create_task(egress.run()))
-    ipam = HostLocalIPAM(directory / "networks" / "antrea", pod_cidrs)
+    ipam = HostLocalIPAM(directory / "networks" / "antrea", pod_cidrs, ForeignAddresses())
     attacher = PodAttacher(
         node=node,
         bridge=bridge,

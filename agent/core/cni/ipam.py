@@ -8,7 +8,7 @@ leaves each reserved address with exactly one owner:
 - the round-robin position advances before the reservation is made.
 
 Addresses are reused as late as possible: those released since startup are skipped while any other is free,
-and are then reused oldest first.
+and are then reused oldest first. Addresses that the Node or another plugin's Pods use are skipped.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from pathlib import Path
 
 import msgspec
 
+from agent.host.foreign_addresses import ForeignAddresses
 from agent.net.model import IPAddress, IPNetwork
 from runtime import log
 
@@ -87,7 +88,9 @@ class HostLocalIPAM:
     thread.
     """
 
-    def __init__(self, directory: str | Path, pod_cidrs: Sequence[IPNetwork]) -> None:
+    def __init__(
+        self, directory: str | Path, pod_cidrs: Sequence[IPNetwork], foreign: ForeignAddresses | None = None
+    ) -> None:
         """Create an allocator that stores its reservations in ``directory``, which is created on first use.
 
         Raises ValueError if a CIDR is too small for a Pod.
@@ -98,6 +101,8 @@ class HostLocalIPAM:
                 raise ValueError(f"The podCIDR {cidr} has no room for a gateway and a pod.")
         self._ranges = [_Range(index, cidr) for index, cidr in enumerate(pod_cidrs)]
         self._reserved: dict[IPAddress, Owner] = {}
+        self._foreign = foreign
+        self._of_other_pods: set[IPAddress] = set()  # as of the last search for free addresses
         self._seen_change = _NEVER  # mtime of the directory, ns
         self._mutex = threading.Lock()
         self._unread: set[str] = set()  # files already warned about
@@ -111,6 +116,7 @@ class HostLocalIPAM:
         owner = Owner(container_id, ifname)
         taken: list[IPAddress] = []
         with self._locked():
+            self._find_other_pods()
             present = {ip for ip, other in self._reserved.items() if other == owner}
             addresses = []
             try:
@@ -147,6 +153,7 @@ class HostLocalIPAM:
         if not self._ranges:
             return []
         with self._locked():
+            self._find_other_pods()
             return [ip for span in self._ranges for ip in islice(self._free_addresses(span), count)]
 
     def collect(self, keep: Collection[IPAddress]) -> tuple[IPAddress, ...]:
@@ -220,15 +227,29 @@ class HostLocalIPAM:
     def _choose(self, span: _Range, preferred: Collection[str]) -> IPAddress:
         # The preferred addresses are the next ones in turn, or were released by a Pod that had to wait.
         nearby = chain(islice(self._free_addresses(span), len(preferred)), span.released if preferred else ())
-        wanted = (ip for ip in nearby if str(ip) in preferred and ip not in self._reserved)
+        wanted = (ip for ip in nearby if str(ip) in preferred and self._is_free(ip))
         for ip in chain(wanted, self._free_addresses(span)):
             return ip
-        raise NoFreeAddress(f"No address of {span.cidr} is free: all are reserved in {self.directory}.")
+        raise NoFreeAddress(
+            f"No address of {span.cidr} is free: all are reserved in {self.directory}, "
+            "or used by the Node or by another plugin's Pods."
+        )
 
     def _free_addresses(self, span: _Range) -> Iterator[IPAddress]:
         """Yield the free addresses in the order of allocation. Released ones come last, oldest first."""
         unused = (ip for ip in span.after(self._position(span)) if ip not in span.released)
-        return (ip for ip in chain(unused, span.released) if ip not in self._reserved)
+        return (ip for ip in chain(unused, span.released) if self._is_free(ip))
+
+    def _is_free(self, ip: IPAddress) -> bool:
+        if ip in self._reserved or ip in self._of_other_pods:
+            return False
+        return self._foreign is None or not self._foreign.has_host_route(ip)
+
+    def _find_other_pods(self) -> None:
+        found = self._foreign.of_pods() if self._foreign else set()
+        for gateway in (found - self._of_other_pods) & {span.cidr[1] for span in self._ranges}:
+            logger.warning("A Pod of another plugin has the gateway's address %s. Recreate it", gateway)
+        self._of_other_pods = found
 
     def _position(self, span: _Range) -> IPAddress | None:
         path = self.directory / f"{_POSITION}{span.index}"
