@@ -15,8 +15,10 @@ from typing import Any
 
 import click
 
-from agent.container.install_cni import BUNDLE, CHAINED, OLDER, PLUGIN
+from agent.container.install_cni import BUNDLE, OLDER
 from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, ip, is_ovs_port, kind_of, list_links
+from agent.core.cni import confdir
+from agent.core.cni.addons import PLUGIN
 from agent.core.nodepolicies import saved
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
 from agent.features.egress.replies import ROUTING_TABLE as EGRESS_REPLY_TABLE
@@ -24,7 +26,7 @@ from agent.features.encryption.ipsec import xfrm
 from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
 from agent.features.encryption.wireguard.routing import ROUTING_TABLE as WIREGUARD_TABLE
 from agent.features.proxy.hostroutes import PROTOCOL as SERVICE_ROUTES
-from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from agent.host.files import CHAINED, CONFIGURATIONS, CONFLIST, bin_directories
 from agent.host.firewall import firewalld
 from agent.host.firewall.reconciler import Firewall
 from agent.host.nft_netlink import delete_table, list_tables
@@ -41,7 +43,8 @@ _OVS_TUNNELS = ("genev_sys_", "vxlan_sys_", "gre_sys", "ip6gre_sys")
 def remove_files(host: Path) -> None:
     """Delete the CNI configuration, the plugin and the agent's state. Raises OSError."""
     saved.remove(host / STATE_DIR)
-    remove_paths(host / CONFIGURATIONS / name for name in (CONFLIST, CHAINED, *OLDER))
+    for name in (*OLDER, CHAINED, CONFLIST):
+        confdir.remove(host / CONFIGURATIONS / name, confdir.installed_on(host))
     for directory in bin_directories(host):
         remove_plugin(directory)
     remove_paths((host / RUN_DIR).glob("*"))

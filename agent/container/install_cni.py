@@ -17,14 +17,13 @@ from pathlib import Path
 import click
 
 from agent.container import bundle, hostplugins, launcher
-from agent.core.cni import plugin
-from agent.host.files import CONFIGURATIONS, CONFLIST, bin_directories
+from agent.core.cni import confdir, plugin
+from agent.core.cni.addons import PLUGIN as PLUGIN
+from agent.host.files import CHAINED, CONFIGURATIONS, CONFLIST, bin_directories
 from runtime import userfiles
 from runtime.files import replace_file
 
-PLUGIN = "antrea"
 BUNDLE = "antrea.d"
-CHAINED = "05-antrea.conflist"  # of install_cni_chaining
 OLDER = ("10-antrea.conf",)
 OTHERS = ("loopback", "portmap", "bandwidth")
 AGENT_RAN = "flow-round.json"  # in the run directory, which a reboot empties
@@ -152,24 +151,39 @@ def _install(host: Path, conflist: Path | None, plugins: Path, run_dir: Path, wh
             f"the kernel module openvswitch cannot be loaded: {problem}. On a kernel without it set "
             "ovsDatapathType: netdev and SKIP_LOADING_KERNEL_MODULES=1"
         )
-    configurations = host / CONFIGURATIONS
-    configurations.mkdir(parents=True, exist_ok=True)
+    (host / CONFIGURATIONS).mkdir(parents=True, exist_ok=True)
     for binaries in bin_directories(host):
         binaries.mkdir(parents=True, exist_ok=True)
         install_plugins(plugins, binaries, skip, cni_version(conflist) if conflist else "")
     run_dir.mkdir(parents=True, exist_ok=True)
     run_dir.chmod(RUN_MODE)
-    (run_dir / CONFLIST).unlink(missing_ok=True)
-    target = (run_dir if when_ready else configurations) / CONFLIST
-    if conflist is not None:
-        replace_file(target, userfiles.read(conflist).encode(), mode)  # runtimes reject a BOM
-    if when_ready and not (run_dir / AGENT_RAN).exists():
-        (configurations / CONFLIST).unlink(missing_ok=True)  # left from before a reboot
-    # Runtimes use the first file by name, so remove those of other traffic modes.
-    for name in (*OLDER, CONFLIST if conflist is None else CHAINED):
-        (configurations / name).unlink(missing_ok=True)
+    target = install_configuration(host, conflist, run_dir, when_ready, mode)
     installed = ", ".join(str(directory / PLUGIN) for directory in bin_directories(host))
     click.echo(f"installed {installed}" + (f" and {target}" if conflist else ""))
+
+
+def install_configuration(
+    host: Path, conflist: Path | None, run_dir: Path, when_ready: bool, mode: int
+) -> Path:
+    """Publish or stage ``conflist``, which is None with chaining. Return its destination. Raises OSError."""
+    configurations = host / CONFIGURATIONS
+    (run_dir / CONFLIST).unlink(missing_ok=True)
+    target = (run_dir if when_ready else configurations) / CONFLIST
+    is_installed = confdir.installed_on(host)
+    if conflist is not None:
+        content = userfiles.read(conflist).encode()  # runtimes reject a BOM
+        if when_ready:
+            replace_file(target, content, mode)
+        else:
+            confdir.publish(target, content, mode, is_installed)
+    # Runtimes use the first file by name, so remove those of other traffic modes.
+    own, other = (CHAINED, CONFLIST) if conflist is None else (CONFLIST, CHAINED)
+    for name in (*OLDER, other):
+        confdir.remove(configurations / name, is_installed)
+    confdir.prune(configurations / own, is_installed)
+    if when_ready and not (run_dir / AGENT_RAN).exists():
+        confdir.withdraw(configurations / CONFLIST, is_installed)  # left from before a reboot
+    return target
 
 
 def main() -> None:

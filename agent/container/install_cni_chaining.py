@@ -2,7 +2,7 @@
 
 The primary's configuration is not modified. A copy with ``antrea`` appended goes into a file that runtimes
 read first (05-antrea.conflist, Antrea v2.7). ``--monitor`` updates the copy when the primary rewrites its
-configuration, and reverts other changes to the copy.
+configuration. It keeps the entries that other programs append to the copy, and reverts other changes.
 """
 
 from __future__ import annotations
@@ -15,38 +15,30 @@ from typing import Any
 
 import click
 
-from agent.container.install_cni import CHAINED, PLUGIN, file_mode
-from agent.host.files import CONFLIST
+from agent.container.install_cni import file_mode
+from agent.core.cni import addons, confdir
+from agent.core.cni.addons import PLUGIN
+from agent.host.files import CHAINED, CONFLIST, OVERRIDE
 from runtime import log, process
-from runtime.files import replace_file
 from runtime.tasks import Supervisor
 
 logger = log.get("agent.container.cni")
 
 LOOK_SECONDS = 1.0  # between polls of the directory, which has only a few small files
-_SUFFIXES = (".conf", ".conflist", ".json")  # those that container runtimes read
 
 
 def chain(primary: Any) -> dict[str, Any]:
     """Return a conflist or single-plugin configuration with ``antrea`` appended. Raises ValueError."""
-    if not isinstance(primary, dict):
-        raise ValueError("it is no JSON object")
-    if "plugins" in primary:
-        whole, plugins = primary, primary["plugins"]
-    else:  # the older single-plugin format
-        whole = {key: primary[key] for key in ("cniVersion", "name") if key in primary}
-        plugins = [{key: value for key, value in primary.items() if key not in whole}]
-    if not isinstance(plugins, list) or not all(isinstance(one, dict) and one.get("type") for one in plugins):
-        raise ValueError("it has something else than plugins with a type")
+    network = addons.as_network(primary)
     others = [
         # In bridge mode, Azure's plugin attaches Pods to its own bridge (Antrea v2.7 also changes this).
         {**plugin, "mode": "transparent"} if plugin.get("mode") == "bridge" else plugin
-        for plugin in plugins
+        for plugin in network["plugins"]
         if plugin["type"] != PLUGIN
     ]
     if not others:
         raise ValueError("it names no plugin that could give pods their network")
-    return {**whole, "plugins": [*others, {"type": PLUGIN}]}
+    return {**network, "plugins": [*others, {"type": PLUGIN}]}
 
 
 class Chaining:
@@ -72,15 +64,7 @@ class Chaining:
 
     def _follow(self) -> str:
         """Write the chained configuration. Return a problem, or an empty string. Raises OSError."""
-        # Without Antrea runtimes would take the first by name.
-        primary = min(
-            (
-                path
-                for path in self._directory.iterdir()
-                if path.suffix in _SUFFIXES and path.name not in (CHAINED, CONFLIST)
-            ),
-            default=None,
-        )
+        primary = self._find_primary()
         if primary is None:
             return (
                 f"{self._directory} has no configuration of another plugin, which networkPolicyOnly needs. "
@@ -91,12 +75,25 @@ class Chaining:
         except (ValueError, RecursionError) as error:
             return f"{primary} cannot be used: {error}"
         copy = self._directory / CHAINED
-        if not copy.exists() or copy.read_bytes() != wanted:
-            replace_file(copy, wanted, self._mode)
+        if confdir.write(copy, wanted, self._mode):
             logger.info("Wrote %s with the plugins of %s, followed by %s", copy, primary.name, PLUGIN)
         if primary.name < CHAINED:
             return f"container runtimes read {primary} before {copy.name}. Give it a name that comes later"
         return ""
+
+    def _find_primary(self) -> Path | None:
+        """Return the first file that is neither Antrea's, nor Multus's, nor an installer's copy."""
+        files = {path: confdir.read(path) for path in confdir.paths(self._directory)}
+        for path, network in files.items():
+            if path.name in (CHAINED, CONFLIST, OVERRIDE) or (network and addons.is_multus(network)):
+                continue
+            if network and path.name < CHAINED:
+                later = (each for other, each in files.items() if other > path and other.name != CHAINED)
+                is_copy = any(each and addons.is_copy(network, each) for each in later)
+                if is_copy or PLUGIN in addons.types(network):
+                    continue
+            return path
+        return None
 
 
 @click.command("install_cni_chaining", context_settings={"help_option_names": ["-h", "--help"]})

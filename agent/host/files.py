@@ -8,6 +8,9 @@ from pathlib import Path
 
 CONFIGURATIONS = "etc/cni/net.d"  # below the host's root
 CONFLIST = "10-antrea.conflist"
+CHAINED = "05-antrea.conflist"  # of install_cni_chaining
+OVERRIDE = "00-antrea-migration.conflist"  # of antctl migrate
+SUFFIXES = (".conf", ".conflist", ".json")  # those that container runtimes read
 _MAX_LINKS = 40  # as in Linux
 
 

@@ -8,14 +8,13 @@ reachable, and withdraws it during a long outage. It stays when the agent exits,
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import stat
 from collections.abc import Callable
 from pathlib import Path
 
+from agent.core.cni import confdir
 from runtime import log
-from runtime.files import replace_file
 
 logger = log.get(__name__)
 
@@ -23,32 +22,31 @@ PACE = 0.5  # seconds between checks
 GRACE = 10.0  # seconds to tolerate a problem; restarting vswitchd takes less
 
 
-async def publish_while_well(staged: Path, published: Path, problem: Callable[[], str | None]) -> None:
-    """Keep the file published while ``problem`` reports no outage. Runs forever; raises OSError."""
-    current = False  # write it once, to keep plugins that are chained into it later
+async def publish_while_well(
+    staged: Path,
+    published: Path,
+    problem: Callable[[], str | None],
+    is_installed: confdir.IsInstalled = lambda _: False,
+) -> None:
+    """Keep the file published while ``problem`` reports no outage. Runs forever; raises OSError.
+
+    Other programs' entries return after a withdrawal if ``is_installed`` confirms their plugins.
+    """
+    current = False
     while True:
         try:
             async with asyncio.timeout(GRACE):
                 while reason := problem():
                     await asyncio.sleep(PACE)
         except TimeoutError:
-            with contextlib.suppress(FileNotFoundError):
-                await asyncio.to_thread(published.unlink)
+            if await asyncio.to_thread(confdir.withdraw, published, is_installed):
                 logger.error("The Node is not ready until packets can reach other nodes: %s", reason)
             continue
         if not (current and os.access(published, os.F_OK)):
-            await asyncio.to_thread(_publish, staged, published)
+            await asyncio.to_thread(_publish, staged, published, is_installed)
             current = True
         await asyncio.sleep(PACE)
 
 
-def _publish(staged: Path, published: Path) -> None:
-    wanted = _content_and_mode(staged)
-    with contextlib.suppress(OSError):
-        if _content_and_mode(published) == wanted:  # so a restart needs no free space
-            return
-    replace_file(published, *wanted)
-
-
-def _content_and_mode(path: Path) -> tuple[bytes, int]:
-    return path.read_bytes(), stat.S_IMODE(path.stat().st_mode)
+def _publish(staged: Path, published: Path, is_installed: confdir.IsInstalled) -> None:
+    confdir.publish(published, staged.read_bytes(), stat.S_IMODE(staged.stat().st_mode), is_installed)

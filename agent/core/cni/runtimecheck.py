@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
+from agent.core.cni import addons, confdir
+from agent.core.cni.callchain import CallChain
 from agent.host.containerruntime import CNIDirectories, ContainerRuntime, RuntimeQueryError
-from agent.host.files import resolve_in_root
+from agent.host.files import SUFFIXES, resolve_in_root
 from apis.antrea.agentinfos import AgentCondition
 from apis.cni import network_problem
 from runtime import log, userfiles
@@ -27,7 +30,7 @@ def configurations(root: Path, directory: str, strict: bool = False) -> Iterator
     With ``strict``, a file with a BOM or in UTF-16 is unreadable, as it is for the runtimes.
     """
     for entry in sorted(resolve_in_root(root, directory).glob("*")):
-        if entry.suffix not in (".conf", ".conflist", ".json"):
+        if entry.suffix not in SUFFIXES:
             continue
         try:
             if not (path := resolve_in_root(root, f"{directory}/{entry.name}")).is_file():
@@ -53,13 +56,10 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories, withheld: s
     """Return the cause and remedy if new Pods would not start with Antrea, or an empty string.
 
     ``withheld`` is the agent's reason, if any, not to publish its configuration.
-    Raises OSError, or ValueError if a file changes during the check.
+    Raises OSError, or ValueError if a file changes during the check or Multus's default network is unknown.
     """
     root, conf_dir, bin_dirs = runtime.root, directories.conf_dir, directories.bin_dirs
-
-    def is_installed(plugin: str) -> bool:
-        return any(resolve_in_root(root, f"{path}/{plugin}").is_file() for path in bin_dirs)
-
+    is_installed = partial(_is_installed, root, bin_dirs)
     if not is_installed("antrea"):
         return (
             f"{runtime.name} looks for CNI plugins in {', '.join(bin_dirs)}, where antrea is not installed. "
@@ -67,7 +67,9 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories, withheld: s
             "If that is set already, restart the agent's Pod."
         )
     found = list(configurations(root, conf_dir, strict=True))
-    if found and found[0][1] == [_UNREADABLE]:
+    if found and (
+        found[0][1] == [_UNREADABLE] or not confdir.read(resolve_in_root(root, f"{conf_dir}/{found[0][0]}"))
+    ):
         return (
             f"{conf_dir}/{found[0][0]}, which {runtime.name} reads first, is not a valid CNI configuration. "
             "Remove it, or correct it and save it as JSON in UTF-8 without a byte order mark."
@@ -80,24 +82,26 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories, withheld: s
             f"Run antctl install --cni-conf-dir auto, or set the Helm value cni.hostConfPath to {conf_dir}. "
             "If that is set already, see the logs of the agent's Pod, and restart it."
         )
-    name, plugins = found[0]
-    if "antrea" not in plugins and not plugins[0].startswith("multus"):  # Multus delegates to the next file
-        return (
-            f"{runtime.name} uses {conf_dir}/{name} ({plugins[0]}), which comes before Antrea's "
-            "configuration. Remove that plugin and its file, and recreate the Pods that it has started."
-        )
-    name, plugins = next(each for each in found if "antrea" in each[1])
-    if problem := network_problem(json.loads(resolve_in_root(root, f"{conf_dir}/{name}").read_bytes())):
-        return (
-            f"{conf_dir}/{name} {problem}. Correct it in the ConfigMap antrea-config, or with chaining in "
-            "the primary plugin's file, and restart the agent's Pod."
-        )
-    if missing := [each for each in plugins if not is_installed(each)]:
-        return (
-            f"{conf_dir}/{name} needs the plugin {missing[0]}, which is not in {', '.join(bin_dirs)}. "
-            "Install it there. For portmap or bandwidth, restart the agent's Pod."
-        )
+    chain = CallChain(root, conf_dir, [name for name, _ in found])
+    if problem := chain.problem(runtime.name, is_installed):
+        return problem
+    for path, network in chain.steps:
+        if "antrea" in addons.types(network) and (problem := network_problem(network)):
+            return (
+                f"{path} {problem}. Correct it in the ConfigMap antrea-config, or with chaining in "
+                "the primary plugin's file, and restart the agent's Pod."
+            )
+        if missing := [each for each in addons.types(network) if not is_installed(each)]:
+            return (
+                f"{path} needs the plugin {missing[0]:.60}, which is not in {', '.join(bin_dirs)}. "
+                "Install it there, or remove its entry. A restart of the agent's Pod installs portmap and "
+                "bandwidth, and removes an uninstalled service mesh from Antrea's file."
+            )
     return ""
+
+
+def _is_installed(root: Path, bin_dirs: Sequence[str], plugin: str) -> bool:
+    return any(resolve_in_root(root, f"{path}/{plugin}").is_file() for path in bin_dirs)
 
 
 def _is_full(directory: Path) -> bool:
@@ -148,6 +152,14 @@ class RuntimeCheck:
             success = f"{runtime.name} uses Antrea's CNI plugin" if runtime else "The disk has space again"
             logger.info("%s", state.get("message", success))
         self._state = state
+
+    def is_installed(self, plugin: str) -> bool:
+        """Return whether the runtime is known to find a plugin. Blocks."""
+        try:
+            runtime = self._runtime
+            return bool(runtime and _is_installed(runtime.root, self._directories(runtime).bin_dirs, plugin))
+        except (RuntimeQueryError, OSError, ValueError):
+            return False
 
     def _directories(self, runtime: ContainerRuntime) -> CNIDirectories:
         """Query the runtime once after each of its starts, when it creates its socket."""

@@ -27,6 +27,7 @@ from agent.features.pods.deleted import DeletedPods
 from agent.features.pods.hold_report import HoldCollector, hold_findings
 from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS, CONFLIST
+from agent.host.foreign_addresses import ForeignAddresses
 from apis.antrea.agentinfos import AgentCondition
 from runtime import log
 from runtime.backoff import Backoff
@@ -69,7 +70,7 @@ class Pods(Feature, CNIProvider):
                 agent.policies.readiness,
                 agent.policies.cache.policies.values,
             )
-        ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs)
+        ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs, ForeignAddresses())
         self._ipam = ipam
         self._occupancy = {str(cidr): Occupancy() for cidr in node.pod_cidrs}
         if not node.traffic_mode.chained:
@@ -164,11 +165,13 @@ class Pods(Feature, CNIProvider):
         self._claims.start(supervisor)
         self._server.ready.set()
         settings = self.agent.settings
-        if (staged := settings.run_dir / CONFLIST).exists():
-            published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
-            supervisor.start("conflist", lambda: publish_while_well(staged, published, self._problem))
         runtime = containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc"))
         check = RuntimeCheck(runtime, settings.run_dir)
+        if (staged := settings.run_dir / CONFLIST).exists():
+            published = Path("/", settings.config.host_proc_path_prefix, CONFIGURATIONS, CONFLIST)
+            supervisor.start(
+                "conflist", lambda: publish_while_well(staged, published, self._problem, check.is_installed)
+            )
         self.agent.conditions.append(check.condition)
         supervisor.start("container-runtime", lambda: check.run(self._problem), OnCrash.RESTART)
 

@@ -18,6 +18,7 @@ from agent.host.files import resolve_in_root
 from tests.support.smalldisk import small_disk
 
 CRI_O = b'[crio.network]\nnetwork_dir = "/conf/"\nplugin_dirs = ["/first/", "/second/"]\n'
+ANTREA = {"cniVersion": "0.3.0", "name": "antrea", "type": "antrea"}
 
 
 @pytest.fixture
@@ -75,7 +76,34 @@ def test_condition_names_each_fault_until_it_is_repaired(host: Path) -> None:
     assert "uses /conf/07-other.conflist (ptp)" in after_writing("conf/07-other.conflist", "ptp")
     assert "needs the plugin ptp" in after_writing("conf/05-antrea.conflist", "ptp", "antrea")
     assert not after_writing("second/ptp")
-    assert not after_writing("conf/00-multus.conf", "multus-shim")
+    assert "is not a valid CNI" in after_writing("conf/05-antrea.conflist", "", "antrea")
+    assert "antrea is called more than once" in after_writing("conf/05-antrea.conflist", "antrea", "antrea")
+
+
+@pytest.mark.parametrize(
+    ("settings", "status", "message"),
+    [
+        ({"clusterNetwork": "/host/etc/cni/net.d/10-antrea.conflist"}, "True", ""),
+        ({"clusterNetwork": "/conf/20-old.conf"}, "False", "/conf/20-old.conf (ptp) does not call antrea"),
+        ({"clusterNetwork": "/conf/gone.conf"}, "False", "missing or invalid"),
+        ({"clusterNetwork": "/conf/10-antrea.conflist", "cniVersion": "1.0.0"}, "False", "to 0.3.1"),
+        ({"clusterNetwork": "attachment"}, "True", "Multus in /conf/00-multus.conf is not a file"),
+        ({"delegates": [{"type": "ptp"}]}, "False", "restart Multus's Pod"),
+        ({"delegates": [ANTREA]}, "True", ""),
+        ({"delegates": [ANTREA | {"mtu": 1400}]}, "False", "outdated copy of /conf/10-antrea.conflist"),
+        ({"delegates": [3]}, "True", "Cannot check"),
+    ],
+)
+def test_multus_must_delegate_to_antrea(host: Path, settings: dict, status: str, message: str) -> None:
+    for plugin in ("antrea", "multus-shim"):
+        (host / "second" / plugin).touch()
+    (host / "conf/00-multus.conf").write_text(json.dumps({"type": "multus-shim"} | settings))
+    (host / "conf/10-antrea.conflist").write_text(json.dumps(ANTREA))
+    (host / "conf/20-old.conf").write_text('{"type": "ptp"}')
+    check = checked(host, CRI_O)
+    assert check.condition()["status"] == status
+    assert message in check.condition()["message"] if message else "message" not in check.condition()
+    assert (check.is_installed("multus-shim"), check.is_installed("ptp")) == (True, False)
 
 
 @pytest.mark.lab

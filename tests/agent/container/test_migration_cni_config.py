@@ -73,6 +73,20 @@ def test_other_configurations_come_back_unless_their_plugin_has_rewritten_them(d
     ]
 
 
+def test_installers_copy_of_the_override_is_removed_with_it(directory: Path) -> None:
+    (directory / "10-old.conf").write_text(json.dumps(BRIDGE))
+    (directory / "99-unused.conf").write_text('{"type": "portmap"}')
+    (directory.parents[2] / "opt/cni/bin/istio-cni").touch()
+    copy = refuse(directory)
+    copy["plugins"].append({"type": "istio-cni"})
+    (directory / "02-istio-cni.conflist").write_text(json.dumps(copy))
+    cniconfig.remove_override(directory.parents[2])
+    assert list(configurations(Path("/"), str(directory))) == [
+        ("10-old.conflist", ["bridge", "istio-cni"]),
+        ("99-unused.conf", ["portmap"]),
+    ]
+
+
 def test_configurations_that_the_last_release_changed_are_restored(directory: Path) -> None:
     shutil.copytree(CHECKOUT / "tests/data/state-after-0.2.0/net.d", directory, dirs_exist_ok=True)
     assert refuse(directory)["plugins"] == [{"type": "portmap"}, {"type": "flannel"}]
