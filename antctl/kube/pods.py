@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from antctl.kube.client import CORE, Kube, Object, condition, name_of, poll
+from apis import quantity
 from runtime.interrupts import ending_in_order
 
 RUN_LABEL = "antrea.io/node-command"
@@ -79,10 +80,23 @@ def is_unreachable(node: Object) -> bool:
     return condition(node, "Ready").get("status") == "Unknown"
 
 
+def active_pods(kube: Kube, node: str = "") -> list[Object]:
+    """Return the Pods that have not ended, on one Node or on all."""
+    fields = f"spec.nodeName{'=' if node else '!='}{node},status.phase!=Succeeded,status.phase!=Failed"
+    return kube.items("/api/v1/pods", fieldSelector=fields)
+
+
+def has_room(node: Object, running: int, further: int) -> bool:
+    """Whether the Pod limit of a Node with ``running`` Pods allows further ones."""
+    limit = node.get("status", {}).get("allocatable", {}).get("pods")
+    return limit is None or running + further <= quantity.whole(limit)
+
+
 @dataclass(slots=True)
 class NodeResults:
     outputs: dict[str, str] = field(default_factory=dict)  # termination messages, by Node
     errors: dict[str, str] = field(default_factory=dict)
+    full: list[str] = field(default_factory=list)  # the Nodes whose error is that they are at their Pod limit
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +140,8 @@ class NodeCommand:
             else:
                 waited = "" if _is_finished(pod) else f" after {timeout:g} s"
                 results.errors[node] = message or diagnose(pod)[0] + waited
+                if pod["status"].get("reason") == "OutOfpods":
+                    results.full.append(node)
         return results
 
     def _spec(self, node: str) -> Object:

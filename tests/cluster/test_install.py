@@ -42,7 +42,7 @@ DEFAULT_DENY = """
 apiVersion: crd.antrea.io/v1beta1
 kind: ClusterNetworkPolicy
 metadata: {name: default-deny}
-spec: {priority: 1, tier: baseline, appliedTo: [{podSelector: {}}], ingress: [{action: Drop}]}
+spec: {priority: 1, appliedTo: [{podSelector: {}}], ingress: [{action: Drop}]}
 """
 DENY_API = """
 apiVersion: crd.antrea.io/v1beta1
@@ -52,6 +52,18 @@ spec:
   priority: 1
   appliedTo: [{namespaceSelector: {matchLabels: {pod-security.kubernetes.io/enforce: restricted}}}]
   egress: [{action: Reject, ports: [{protocol: TCP, port: 6443}]}]
+"""
+# Kubelet admits this Pod, but starts nothing for it.
+WAITING_POD = """
+apiVersion: v1
+kind: Pod
+metadata: {{name: waiting-{}, labels: {{role: waiting}}}}
+spec:
+  nodeName: node-2
+  automountServiceAccountToken: false
+  terminationGracePeriodSeconds: 0
+  containers: [{{name: a, image: a, volumeMounts: [{{name: a, mountPath: /a}}]}}]
+  volumes: [{{name: a, hostPath: {{path: /missing, type: Directory}}}}]
 """
 BLOCK_TUNNEL = """
 table inet blocked { chain out { type filter hook postrouting priority 0; udp dport 6081 drop; }; }
@@ -82,6 +94,27 @@ def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(clus
     with applied(cluster, DEFAULT_DENY):
         output = cluster.antctl("install").stdout
     assert "Not checked: connections, because your policies restrict the test Pods (default-deny)" in output
+
+
+def test_upgrade_skips_the_checks_of_a_node_at_its_pod_limit(cluster: Cluster) -> None:
+    limit = int(cluster.kubectl("get", "node/node-2", "-o", "jsonpath={.status.allocatable.pods}"))
+    running = (
+        "get",
+        "pods",
+        "-A",
+        "-o",
+        "name",
+        "--field-selector=spec.nodeName=node-2,status.phase=Running",
+    )
+    count = limit - len(cluster.kubectl(*running).split())
+    with applied(cluster, "---".join(map(WAITING_POD.format, range(count)))):
+        done = cluster.antctl("install", "--set=agent.clientConnection.burst=99")
+        phases = cluster.kubectl(
+            "get", "pods", "-l", "role=waiting", "-o", "jsonpath={.items[*].status.phase}"
+        )
+    assert "no room for another Pod: node-2" in done.stderr
+    assert "A NetworkPolicy closed their other port on node-1." in done.stdout
+    assert phases.split() == ["Pending"] * count
 
 
 def test_blocked_tunnel_port_fails_the_installation(cluster: Cluster) -> None:
