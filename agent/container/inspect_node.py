@@ -33,6 +33,7 @@ from agent.host import containerruntime
 from agent.host.files import CONFIGURATIONS
 from agent.host.ports import is_in_use
 from agent.host.transport import MissingPrerequisite, find_transport
+from apis import networkplugins
 from apis.antrea.migration import ClusterNetwork
 from runtime.errors import ConfigurationError
 from runtime.version import VERSION
@@ -41,8 +42,6 @@ HOST = Path("/host")
 MAX_FILES = 8
 MAX_OVERLAPS = 3
 MAX_REPORT = 4096  # bytes in a termination message
-# By the prefix of their names. These plugins may run outside of Pods, as in k3s, and keep their routes.
-_DEVICES = {"flannel": "Flannel", "kube-bridge": "kube-router", "vxlan.calico": "Calico", "cilium_": "Cilium"}
 
 
 def other_plugins(directory: Path, root: Path = Path("/")) -> dict[str, str]:
@@ -77,7 +76,10 @@ def _inspect_cni(host: Path, conf_dir: str, report: dict[str, Any]) -> None:
         report["unchecked"].append(f"the CNI directories, because {error}")
     report["otherPlugins"] = other_plugins(Path(conf_dir), host)
     report["otherDevices"] = {
-        plugin: link for link in _links() for prefix, plugin in _DEVICES.items() if link.startswith(prefix)
+        plugin.name: link
+        for link in _links()
+        for plugin in networkplugins.KNOWN.values()
+        if plugin.own_device and link.startswith(plugin.own_device)
     }
 
 

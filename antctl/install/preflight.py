@@ -23,27 +23,13 @@ from antctl.kube.client import (
     Progress,
     abbreviate,
     annotation,
+    containers,
     name_of,
 )
 from antctl.kube.pods import NodeCommand, is_unreachable
+from apis import networkplugins
 from apis.antrea.migration import ClusterNetwork
 from client.resources import EGRESSES
-
-# Plugins that are not listed here are found by their files on the Nodes.
-_CNI_DAEMON_SETS = {
-    "anetd": "GKE Dataplane V2",
-    "aws-node": "Amazon VPC CNI",
-    "calico-node": "Calico",
-    "canal": "Canal",
-    "cilium": "Cilium",
-    "kindnet": "kindnet",
-    "kube-flannel": "Flannel",
-    "kube-flannel-ds": "Flannel",
-    "kube-ovn-cni": "Kube-OVN",
-    "ovnkube-node": "OVN-Kubernetes",
-    "rke2-canal": "Canal",
-    "weave-net": "Weave Net",
-}
 
 # GKE's own network, which Antrea's configuration precedes and replaces.
 _GKE_FILES = ("10-containerd-net.conflist", "10-gke-ptp.conflist")
@@ -103,7 +89,10 @@ def check_access(kube: Kube) -> None:
 
 def plugin_of(daemon_set: Object) -> str:
     """Return the name of the CNI plugin that a DaemonSet runs, or an empty string."""
-    return _CNI_DAEMON_SETS.get(re.sub(r"-(amd64|arm64)$", "", name_of(daemon_set)), "")
+    found = networkplugins.of_daemon_set(
+        name_of(daemon_set), [each["name"] for each in containers(daemon_set)]
+    )
+    return found.name if found else ""
 
 
 def check_network(kube: Kube) -> None:
@@ -123,7 +112,7 @@ def check_k3s_flannel(nodes: list[Object]) -> None:
     arguments = {name_of(node): annotation(node, "k3s.io/node-args") for node in nodes}
     if any(re.search(r"flannel-backend\W+none", each) for each in arguments.values()):
         return
-    annotated = (name_of(node) for node in nodes if annotation(node, "flannel.alpha.coreos.com/backend-type"))
+    annotated = (name_of(node) for node in nodes if annotation(node, networkplugins.FLANNEL_BACKEND))
     if names := [name for name in annotated if arguments[name]]:
         raise CommandError(
             f"found another CNI plugin: the Flannel inside k3s, on {abbreviate(names)}. Start its servers "
@@ -268,6 +257,9 @@ def inspect_nodes(
         image, ["inspect_node"], {"/host": "/"}, pull_secrets=secrets, environment=environment
     )
     results = command.run(kube, names, timeout)
+    if results.full and AGENT in existing and not (network and network.plugin):
+        progress(f"Not checked, because they have no room for another Pod: {abbreviate(results.full)}")
+        results.errors = {node: error for node, error in results.errors.items() if node not in results.full}
     reports = {}
     for node, output in results.outputs.items():
         try:
@@ -295,14 +287,29 @@ def choose_datapath(settings: Settings, reports: Reports, progress: Progress, is
     settings.set("ovsDatapathType", "netdev")
 
 
+def has_kube_proxy(kube: Kube) -> bool:
+    """Whether a DaemonSet, static Pods or k3s run kube-proxy on every Node. A host's service is not seen."""
+    nodes = kube.linux_nodes()
+    for daemon_set in kube.items("/apis/apps/v1/daemonsets", fieldSelector="metadata.name=kube-proxy"):
+        status = daemon_set.get("status", {})
+        if not status.get("observedGeneration") or status["desiredNumberScheduled"] >= len(nodes):
+            return True
+    static = kube.items(f"{CORE}/pods", labelSelector="component=kube-proxy")
+    covered = {pod["spec"].get("nodeName") for pod in static}
+    k3s = {name_of(node): arguments for node in nodes if (arguments := annotation(node, "k3s.io/node-args"))}
+    if not any("disable-kube-proxy" in arguments for arguments in k3s.values()):
+        covered.update(k3s)
+    return covered.issuperset(map(name_of, nodes))
+
+
 def choose_service_proxy(kube: Kube, settings: Settings, reports: Reports, progress: Progress) -> None:
     """Replace kube-proxy if there is none. It may run outside a Pod, as in k3s, or may still be starting."""
     if not reports or any(report["servicesWork"] for report in reports.values()):
         return
-    if kube.items("/apis/apps/v1/daemonsets", fieldSelector="metadata.name=kube-proxy"):
+    if has_kube_proxy(kube):
         return
     if settings.get("antreaProxy.proxyAll") is None:
-        progress("Handling all Services in Antrea, because the cluster has no kube-proxy")
+        progress("Handling all Services in Antrea, because kube-proxy does not run on every Node")
         settings.set("antreaProxy.proxyAll", True)
     if not settings.get("kubeAPIServerOverride"):
         if not (urls := addresses.api_server_urls(kube)):

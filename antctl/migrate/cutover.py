@@ -7,13 +7,10 @@ from collections.abc import Sequence
 from antctl.errors import CommandError
 from antctl.install import preflight
 from antctl.kube.client import abbreviate, condition
-from antctl.migrate import dependencies, drain, objects, policies
+from antctl.migrate import cniwriters, dependencies, drain, objects
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
-from apis.antrea.migration import Stage
-from client.resources import CUSTOM_RESOURCE_DEFINITIONS
-
-_USES_EBPF = ("Cilium", "GKE Dataplane V2")
+from apis.antrea.migration import WITH_AGENT, Stage
 
 
 class CutOver(Replacement):
@@ -30,17 +27,28 @@ class CutOver(Replacement):
         if devices := ", ".join(self.record.devices):
             plan.notes.append(f"These devices lose their addresses and routes in the Pod CIDRs: {devices}.")
         self._describe_pause(plan, nodes)
-        policies.describe_foreign(self.kube, plan)
-        if plugin in _USES_EBPF:
-            plan.losses.append(
-                f"antctl does not detach {plugin}'s eBPF programs, which keep handling Services with "
-                "outdated endpoints. Run cilium-dbg post-uninstall-cleanup on each Node afterwards, or "
-                "reboot it."
-            )
+        self._describe_services(plan)
         plan.notes.append(
             "antrea-py's tests run this migration against a stand-in made of the standard CNI plugins, and "
             "not against Calico, Cilium or another real network. Rehearse it on a test cluster."
         )
+
+    def _describe_services(self, plan: Plan) -> None:
+        if (
+            self.record.installed
+            or not self.plugin.may_handle_services
+            or preflight.has_kube_proxy(self.kube)
+        ):
+            return
+        found = (
+            f"antctl does not find kube-proxy on every Node, so {self.plugin.name} may handle the Services"
+        )
+        if self.planned_settings().get("antreaProxy.proxyAll") is False:
+            plan.losses.append(
+                f"{found}. With antreaProxy.proxyAll=false, hosts and NodePorts would lose them."
+            )
+        else:
+            plan.notes.append(f"{found}. antrea-py takes them over, with antreaProxy.proxyAll.")
 
     def describe_rollback(self, plan: Plan, nodes: Sequence[str]) -> None:
         super().describe_rollback(plan, nodes)
@@ -67,21 +75,16 @@ class CutOver(Replacement):
         super().check_reports(reports)
         if not self.record.installed and not any(report["otherPlugins"] for report in reports.values()):
             raise CommandError("no Node has the configuration of a CNI plugin: use antctl install")
-        for report in reports.values():
+        for report in reports.values() if self.plugin.may_handle_services else ():
             report["servicesWork"] = False  # the plugin may be what makes them work
-
-    def make_room(self) -> None:
-        """The previous plugin is not disturbed until the cut-over."""
 
     def leave_previous(self, nodes: list[str]) -> None:
         """Budgets cannot be kept, so no Pod is evicted."""
 
     def prepare_for_agent(self, nodes: list[str]) -> None:
         self.retire_previous()
-        crd = self.kube.get(CUSTOM_RESOURCE_DEFINITIONS.path("ippools.crd.projectcalico.org"))
-        pools = [
-            f"--pool={each['spec']['cidr']}" for each in (objects.instances(self.kube, crd) if crd else ())
-        ]
+        stored = objects.of_crd(self.kube, self.plugin.pools) if self.plugin.pools else []
+        pools = [f"--pool={each['spec']['cidr']}" for each in stored]
         devices = [f"--device={name}" for name in self.record.devices]
         removal = ["remove-bridges", "remove-plugin", f"--name={self.record.plugin}", *pools, *devices]
         self.commands.steps(nodes, "stop-pods", *removal)
@@ -89,6 +92,7 @@ class CutOver(Replacement):
     def complete_move(self, nodes: list[str]) -> None:
         self._clear_network_unavailable(nodes)
         routes = self.commands.steps(nodes, "start-pods")
+        cniwriters.restart_istio(self.kube, nodes, self.timeout)
         if affected := [name for name in nodes if routes[name]]:
             self.progress(
                 f"Warning: other routes in the Pod CIDRs remain on {abbreviate(affected)}, such as those to "
@@ -104,6 +108,14 @@ class CutOver(Replacement):
                 self.kube.patch(
                     f"/api/v1/nodes/{name}/status", {"status": {"conditions": [cleared]}}, strategic=True
                 )
+
+    def test_network(self, nodes: list[str]) -> None:
+        try:
+            super().test_network(nodes)
+        except CommandError as error:
+            if self.nodes.at(*WITH_AGENT) and (remedy := self.features.ebpf_remedy()):
+                raise CommandError(f"{str(error).rstrip('.')}. {remedy}") from error
+            raise
 
     def finish(self) -> None:
         """The cut-over has removed the previous plugin already."""

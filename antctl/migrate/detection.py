@@ -23,11 +23,9 @@ from antctl.kube.client import (
 )
 from antctl.migrate import objects, upstream
 from antctl.status.migration import Record
+from apis import networkplugins
 
 UNKNOWN = "another CNI plugin"
-_BACKEND = "flannel.alpha.coreos.com/backend-type"
-# They would restore a plugin's DaemonSet, or taint the Nodes that lack its Pod.
-_OPERATORS = ("tigera-operator", "cilium-operator")
 
 
 def detect(kube: Kube, named: Sequence[str]) -> Record | None:
@@ -50,13 +48,17 @@ def detect(kube: Kube, named: Sequence[str]) -> Record | None:
         raise CommandError("found no network plugin, and no Node is ready: use antctl install")
     if len(names) > 1:
         raise CommandError(f"found several network plugins ({', '.join(names)}): remove all but one")
-    operators = [each for each in _workloads(kube, "Deployment") if name_of(each) in _OPERATORS]
+    plugin = networkplugins.named(names[0] if names else UNKNOWN)
+    stopped = [plugin] if plugin.daemon_sets else networkplugins.KNOWN.values()
+    operators = [
+        each for each in _workloads(kube, "Deployment") if name_of(each) in {p.operator for p in stopped}
+    ]
     saved = {path_of(each): objects.portable(each) for each in (*own, *operators)}
-    backends = {backend for node in nodes if (backend := annotation(node, _BACKEND))}
-    is_live = names == ["Flannel"] and backends == {"vxlan"}
+    backends = {backend for node in nodes if (backend := annotation(node, networkplugins.FLANNEL_BACKEND))}
+    is_live = plugin.daemon_sets == networkplugins.FLANNEL.daemon_sets and backends == {"vxlan"}
     return Record(
         method="flannel" if is_live else "cut-over",
-        plugin=names[0] if names else UNKNOWN,
+        plugin=plugin.name,
         needed=sorted({path for each in own for path in _dependencies(kube, each) if kube.get(path)}),
         saved=saved,
     )

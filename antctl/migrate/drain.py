@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
 from antctl.errors import CommandError
 from antctl.kube.client import Kube, Object, Progress, abbreviate, poll
-from antctl.kube.pods import is_ready
+from antctl.kube.pods import active_pods, is_ready
 from antctl.migrate.objects import qualified
 from apis.labels import LabelSelector, literal_selector
 
@@ -24,10 +24,18 @@ _MARGIN = 5.0  # seconds after a Pod's grace period
 
 def pod_network_pods(kube: Kube, node: str = "") -> list[Object]:
     """Return the Pods that use the Pod network, on one Node or on all."""
-    fields = f"spec.nodeName{'=' if node else '!='}{node},status.phase!=Succeeded,status.phase!=Failed"
-    return [
-        pod for pod in kube.items("/api/v1/pods", fieldSelector=fields) if not pod["spec"].get("hostNetwork")
-    ]
+    return [pod for pod in active_pods(kube, node) if not pod["spec"].get("hostNetwork")]
+
+
+def pods_on(kube: Kube, nodes: Sequence[str]) -> list[Object]:
+    """Return the Pods that use the Pod network on these Nodes, with one request."""
+    names, pods = set(nodes), pod_network_pods(kube, nodes[0] if len(nodes) == 1 else "")
+    return [pod for pod in pods if pod["spec"]["nodeName"] in names]
+
+
+def grace_period(pods: Iterable[Object]) -> int:
+    """Return the longest time, in seconds, that one of the Pods may take to stop."""
+    return max((pod["spec"].get("terminationGracePeriodSeconds", 0) for pod in pods), default=0)
 
 
 def is_evicted(pod: Object) -> bool:
@@ -55,11 +63,11 @@ def drain(
 ) -> None:
     """Return once the selected Pods are evicted, or may be restarted in place. The Node must be cordoned."""
     # Only these are evicted: a replacement that tolerates the cordon can land on this Node again.
-    evicted = {
-        pod["metadata"]["uid"] for pod in pod_network_pods(kube, node) if is_selected(pod) and is_evicted(pod)
-    }
+    selected = list(filter(is_selected, pod_network_pods(kube, node)))
+    evicted = {pod["metadata"]["uid"] for pod in selected if is_evicted(pod)}
     if evicted:
         progress(f"Evicting {len(evicted)} Pod(s) from {node}")
+    began = time.monotonic()
     deadlines: dict[str, float] = {}
     obstacle = ""
 
@@ -83,9 +91,10 @@ def drain(
         obstacle = next(iter(refusals), "")
         return not refusals and not stopping
 
-    if not poll(is_drained, timeout, interval=1.0):
+    # The time limit is for the budgets. Evicted Pods get their whole grace periods.
+    if not poll(is_drained, timeout, 1.0) and (obstacle or not poll(is_drained, grace_period(selected), 1.0)):
         raise CommandError(
-            f"{node} is not drained after {timeout:g} s: "
+            f"{node} is not drained after {time.monotonic() - began:.0f} s: "
             f"{obstacle.rstrip('.') or 'its Pods are still stopping'}. Add replicas or capacity, or change "
             "the budget"
         )

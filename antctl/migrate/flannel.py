@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from antctl.kube.client import annotation
-from antctl.migrate import daemonsets, policies
+from antctl.migrate import cniwriters, daemonsets, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
 from apis.antrea.migration import SHARED_ROUTES, Stage
@@ -31,8 +31,6 @@ class Flannel(Replacement):
         )
         if self.planned_settings().encryption != "none":
             plan.obstacles.append("Flannel's Nodes cannot decrypt traffic: turn on encryption afterwards.")
-        if nodes:
-            policies.describe_ignored(self.kube, plan)
         plan.notes.append(
             "antrea-py's tests run this migration against a stand-in for flanneld, with the real bridge and "
             "host-local plugins and a kernel VXLAN device. Move one Node first, with --nodes."
@@ -43,12 +41,6 @@ class Flannel(Replacement):
         plan.add_node_step("Return", nodes, "cordon and drain the Node, remove the agent")
         plan.steps.append("When all Nodes have returned, uninstall antrea-py.")
         self.describe_drain(plan, nodes, lambda _: True)
-        if nodes:
-            policies.describe_abandoned(self.kube, plan)
-
-    def make_room(self) -> None:
-        if self.record.stages_policies and not self.record.installed:
-            policies.stage(self.kube, self.progress)
 
     def leave_previous(self, nodes: list[str]) -> None:
         self.drain(nodes[0], lambda _: True, Stage.PREVIOUS)
@@ -65,6 +57,7 @@ class Flannel(Replacement):
         self.commands.steps(
             list(self.nodes.by_name), "remove-plugin", f"--name={self.record.plugin}", "start-pods"
         )
+        cniwriters.restart_istio(self.kube, self.nodes.reachable(), self.timeout, pods_have_restarted=False)
 
     def prepare_rollback(self) -> None:
         # flanneld would replace the agents' routes.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -25,10 +26,11 @@ from antctl.kube.client import (
     Progress,
     abbreviate,
     condition,
+    name_of,
     poll,
 )
-from antctl.kube.pods import is_ready, is_unreachable
-from antctl.migrate import daemonsets, drain, objects
+from antctl.kube.pods import active_pods, has_room, is_ready, is_unreachable
+from antctl.migrate import daemonsets, drain, objects, readiness
 from antctl.migrate.dependencies import WebhookCheck
 from antctl.migrate.nodecommands import NodeCommands
 from antctl.migrate.nodes import Nodes
@@ -135,7 +137,7 @@ class Method(ABC):
         apply_objects(self.kube, prepared.objects, prepared.current)
         self.require_health()
         if not self.record.installed and self.one_at_a_time:
-            self.test_network([each["metadata"]["name"] for each in connectivity.sample(self._peers(""))])
+            self.test_network(self._sample(self._peers("")))
         self.record.installed = True
         self.record.update(self.kube)
 
@@ -175,7 +177,6 @@ class Method(ABC):
         self.complete_move(batch)
         self._require_healthy_agents(batch)
         self._check(batch)
-        self.nodes.uncordon(batch)
         self._record_moved({*self.record.moved, *batch})
         self.nodes.enter(batch, Stage.MOVED)
 
@@ -192,7 +193,6 @@ class Method(ABC):
         self.progress(f"Waiting for {self.record.plugin} on {abbreviate(batch)}")
         self.complete_return(batch)
         self._check(batch)
-        self.nodes.uncordon(batch)
         self._record_moved(set(self.record.moved) - set(batch))
         self.nodes.enter(batch, None)
 
@@ -233,6 +233,19 @@ class Method(ABC):
                 f"Address ranges overlap: {abbreviate(found, 3)}. {addresses.OVERLAP_REMEDY}"
             )
 
+    def describe_full_nodes(self, plan: Plan, nodes: Sequence[str]) -> None:
+        """Steps run as Pods. Without a drain, the agent, Open vSwitch and the test Pods need room too."""
+        needed = 1 if self.one_at_a_time else 4
+        running = Counter(pod["spec"]["nodeName"] for pod in active_pods(self.kube))
+        waiting = self.nodes.at("", among=nodes)
+        if full := [
+            name for name in waiting if not has_room(self.nodes.by_name[name], running[name], needed)
+        ]:
+            plan.obstacles.append(
+                f"These Nodes need room for {needed} more Pod(s): {abbreviate(full)}. Move some Pods away, "
+                "or raise kubelet's maxPods."
+            )
+
     def require_health(self) -> None:
         report = reporting.wait(self.kube, self.timeout, self.progress, policies=False)
         if not reporting.is_healthy(report):
@@ -263,16 +276,24 @@ class Method(ABC):
             raise error_of(problems[0])
 
     def _check(self, nodes: list[str]) -> None:
-        """Check the Nodes' running Pods, and the paths to a Node of each plugin."""
+        """Check the Nodes' network, uncordon them, and wait for the Pods that were Ready."""
         if self.options.skip_connectivity_check:
-            self.progress(f"Not checked: whether Pods on {abbreviate(nodes)} can connect.")
+            self.progress(f"Not checked: whether Pods on {abbreviate(nodes)} can connect, and are Ready.")
+            self.nodes.uncordon(nodes)
             return
         self._require_sandboxes(nodes)
         if self.one_at_a_time:
             self._ping_pods(nodes[0])
-        sampled = connectivity.sample([self.nodes.by_name[name] for name in nodes])
-        peers = [each for stage in (Stage.MOVED, "") for each in connectivity.sample(self._peers(stage))[:1]]
-        self.test_network(list(dict.fromkeys(each["metadata"]["name"] for each in (*sampled, *peers))))
+        moved = [self.nodes.by_name[name] for name in nodes]
+        if not (sampled := self._sample(moved)):
+            self.progress(f"Not checked: new Pods on {abbreviate(nodes)}, because there is no room for them.")
+        peers = [name for stage in (Stage.MOVED, "") for name in self._sample(self._peers(stage))[:1]]
+        self.test_network(list(dict.fromkeys([*sampled, *peers])))
+        self.nodes.uncordon(nodes)  # an evicted Pod's replacement may fit nowhere else
+        readiness.require(self.kube, moved, self.timeout, self.progress)
+
+    def _sample(self, nodes: list[Object]) -> list[str]:
+        return list(map(name_of, connectivity.sample_with_room(self.kube, nodes)))
 
     def _peers(self, stage: str) -> list[Object]:
         return [node for name in self.nodes.at(stage) if not is_unreachable(node := self.nodes.by_name[name])]
@@ -283,7 +304,7 @@ class Method(ABC):
         def stopped() -> list[str]:
             return [
                 objects.qualified(pod)
-                for pod in drain.pod_network_pods(self.kube, nodes[0] if len(nodes) == 1 else "")
+                for pod in drain.pods_on(self.kube, nodes)
                 if pod["status"]["phase"] == "Running"
                 and "deletionTimestamp" not in pod["metadata"]
                 and condition(pod, "PodReadyToStartContainers").get("status") == "False"
@@ -308,16 +329,29 @@ class Method(ABC):
         self.progress(f"{node} reaches its {len(set(before.values()))} ready Pod(s).")
 
     def test_network(self, nodes: list[str]) -> None:
-        if self.options.skip_connectivity_check:
+        if self.options.skip_connectivity_check or not nodes:
             return
         enforcing = nodes if self.previous_enforces_policies else self.nodes.at(*WITH_AGENT, among=nodes)
         tested = [self.nodes.by_name[name] for name in nodes]
         # A plugin that is replaced at once may assign addresses outside the Nodes' Pod CIDRs.
-        foreign = self.commands.settings().chained or not (self.one_at_a_time or enforcing)
+        foreign = self.commands.settings().chained or not (
+            self.one_at_a_time or self.nodes.at(*WITH_AGENT, among=nodes)
+        )
         result = connectivity.connect(
-            self.kube, self.commands.image(), tested, foreign, self.timeout, self.progress, enforcing
+            self.kube,
+            self.commands.image(),
+            tested,
+            foreign,
+            self.timeout,
+            self.progress,
+            enforcing,
+            dns=True,
         )
         self.progress(f"Test Pods have started. {result}")
+        if not enforcing:
+            self.progress(
+                f"Not checked: a denied connection, because {self.record.plugin} may ignore policies."
+            )
 
     # For the hooks.
 
@@ -330,8 +364,7 @@ class Method(ABC):
         return [obj for path, obj in self.installed().items() if path in DAEMON_SETS]
 
     def describe_drain(self, plan: Plan, nodes: Sequence[str], is_selected: Callable[[Object], bool]) -> None:
-        names, all_pods = set(nodes), drain.pod_network_pods(self.kube)
-        pods = [pod for pod in all_pods if pod["spec"]["nodeName"] in names and is_selected(pod)]
+        pods = list(filter(is_selected, drain.pods_on(self.kube, nodes)))
         plan.add_pods(pods, drain.is_evicted)
         budgets = self.kube.items(drain.BUDGETS)
         exhausted = [each for each in budgets if not each.get("status", {}).get("disruptionsAllowed")]

@@ -24,6 +24,7 @@ from antctl.migrate.plan import Plan
 from antctl.migrate.upstream import Upstream
 from antctl.status import reporting
 from antctl.status.migration import NAME, RECORD, Phase, Record, require_no_traces
+from apis import networkplugins
 from apis.antrea.agentinfos import AgentCondition
 from apis.antrea.migration import Stage
 from runtime.interrupts import ending_in_order
@@ -98,9 +99,11 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     method.webhooks.describe(plan, nodes)
     if method.nodes.at("", among=nodes):
         method.describe_overlaps(plan)
+        method.describe_full_nodes(plan, nodes)
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
-    if is_new and (plan.closed_connections or request.network_policies):
+    # The answer to a cut-over's confirmation covers the policies too.
+    if is_new and ((plan.closed_connections and method.one_at_a_time) or request.network_policies):
         record.stages_policies = _stages_policies(request, terminal)
     leftovers.delete(kube, terminal.progress)
     prepared = None
@@ -229,8 +232,9 @@ def _has_settled(method: Method, nodes: list[str]) -> bool:
 
 
 def _check_policy_flag(choice: str, record: Record, is_new: bool) -> None:
-    if choice and record.method != "flannel":
-        raise CommandError("--network-policies is only for a migration from Flannel with VXLAN: omit it")
+    is_ignored = networkplugins.named(record.plugin).enforces_network_policies is False
+    if choice and not is_ignored and (choice, record.method) != ("enforce", "flannel"):
+        raise CommandError("--network-policies is only for a plugin that ignores NetworkPolicies: omit it")
     if choice and not is_new and (choice == "stage") != record.stages_policies:
         raise CommandError(
             "--network-policies cannot change the first run's answer: annotate the policies instead "

@@ -11,6 +11,7 @@ from antctl.install.hosts import Hosts
 from antctl.install.settings import Settings
 from antctl.install.uninstaller import clean_node, privileged_command
 from antctl.kube.client import AGENT, CONFIG, Kube, abbreviate
+from antctl.migrate import drain
 from antctl.migrate.nodes import Nodes
 
 
@@ -45,7 +46,10 @@ class NodeCommands:
         command = replace(
             command, environment={**command.environment, "ANTREA_API_SERVERS": " ".join(servers)}
         )
-        results = command.run(self._kube, nodes, self._timeout)
+        timeout = self._timeout
+        if step == "stop-pods":
+            timeout += drain.grace_period(drain.pods_on(self._kube, nodes))
+        results = command.run(self._kube, nodes, timeout)
         if results.errors:
             error = next(iter(results.errors.values())).removeprefix("Error: ")
             raise CommandError(f"the step {step} failed on {abbreviate(list(results.errors))}: {error}")

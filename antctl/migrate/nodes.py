@@ -1,4 +1,4 @@
-"""The Nodes of a migration: their stages and their cordons."""
+"""The Nodes of a migration: their stages, their cordons, and the marks of those that are halfway."""
 
 from __future__ import annotations
 
@@ -8,10 +8,15 @@ from antctl.errors import CommandError
 from antctl.install.addresses import collapse
 from antctl.kube.client import Kube, Object, abbreviate, annotation, name_of
 from antctl.kube.pods import is_unreachable
+from antctl.migrate import readiness
 from antctl.status.migration import stage_of
 from apis.antrea.migration import LABEL, Stage
 
 _CORDONED = "node.antrea.io/migration-cordon"  # an annotation: the cordon is antctl's, so antctl removes it
+_PROTECTED = "node.antrea.io/migration-annotations"  # those of _KEEP_NODE that antctl has added
+# Autoscalers delete a Node that is empty or not ready, unless it has these annotations.
+_KEEP_NODE = ("cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt")
+_SETTLED = ("", Stage.MOVED)
 
 
 class Nodes:
@@ -54,7 +59,17 @@ class Nodes:
             self.by_name[name] = self._kube.patch(f"/api/v1/nodes/{name}", patch)
 
     def enter(self, names: Iterable[str], stage: Stage | None) -> None:
-        self.patch(names, {"metadata": {"labels": {LABEL: stage}}})
+        """While a Node is halfway, it is protected from autoscalers and lists the Pods that were Ready."""
+        names, is_settled = list(names), (stage or "") in _SETTLED
+        leaving = [] if is_settled else self.at(*_SETTLED, among=names)
+        ready = readiness.snapshot(self._kube, leaving)
+        for name in names:
+            node, marks = self.by_name[name], {}
+            if is_settled:
+                marks = _removal_of_marks(node)
+            elif name in ready:
+                marks = _protection(node) | {readiness.ANNOTATION: ready[name]}
+            self.patch([name], {"metadata": {"labels": {LABEL: stage}, "annotations": marks}})
 
     def annotate(self, names: Iterable[str], annotations: Object) -> None:
         self.patch(names, {"metadata": {"annotations": annotations}})
@@ -74,3 +89,17 @@ class Nodes:
     def pod_ranges(self) -> list[str]:
         """Return the Nodes' Pod CIDRs, with adjacent ones joined."""
         return collapse(cidr for node in self.by_name.values() for cidr in node["spec"].get("podCIDRs", ()))
+
+
+def _added_keys(node: Object) -> list[str]:
+    return [key for key in _KEEP_NODE if key in annotation(node, _PROTECTED).split(",")]
+
+
+def _protection(node: Object) -> Object:
+    """Return the annotations to add. Those that the user has set keep their values."""
+    keys = [key for key in _KEEP_NODE if not annotation(node, key) or key in _added_keys(node)]
+    return dict.fromkeys(keys, "true") | {_PROTECTED: ",".join(keys)}
+
+
+def _removal_of_marks(node: Object) -> Object:
+    return dict.fromkeys([*_added_keys(node), _PROTECTED, readiness.ANNOTATION])

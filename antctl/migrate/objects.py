@@ -8,6 +8,7 @@ from typing import Any
 from antctl.errors import Conflict
 from antctl.kube.client import Kube, Object, name_of, path_of
 from apis.antrea.tiers import BUILT_IN
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS
 
 _SET_BY_SERVER = ("uid", "resourceVersion", "generation", "creationTimestamp")
 _ATTEMPTS = 5
@@ -52,6 +53,12 @@ def instances(kube: Kube, crd: Object) -> list[Object]:
     spec = crd["spec"]
     found = kube.items(f"/apis/{spec['group']}/{_stored_version(crd)['name']}/{spec['names']['plural']}")
     return [each for each in found if name_of(crd) != "tiers.crd.antrea.io" or name_of(each) not in BUILT_IN]
+
+
+def of_crd(kube: Kube, name: str) -> list[Object]:
+    """Return the objects of the CRD with this name, which need not exist."""
+    crd = kube.get(CUSTOM_RESOURCE_DEFINITIONS.path(name))
+    return instances(kube, crd) if crd else []
 
 
 def unknown_fields(obj: Object, crd: Object) -> list[str]:

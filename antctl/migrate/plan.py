@@ -7,9 +7,12 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from antctl.kube.client import Object, abbreviate
+from antctl.migrate.drain import grace_period
 from antctl.migrate.objects import qualified
 from antctl.output.terminal import wrapped
 from antctl.output.text import visible
+
+_LONG_GRACE = 60  # seconds
 
 
 @dataclass(slots=True)
@@ -34,7 +37,7 @@ class Plan:
             self.add_checked_step(f"{verb} {abbreviate(list(nodes))}, one at a time: {actions}")
 
     def add_pods(self, pods: Iterable[Object], is_evicted: Callable[[Object], bool]) -> None:
-        names, ended = defaultdict(list), []
+        pods, names, ended = list(pods), defaultdict(list), []
         for pod in pods:
             if pod["spec"].get("restartPolicy", "Always") == "Always":
                 how = "evicted" if is_evicted(pod) else "restarted in place"
@@ -42,6 +45,15 @@ class Plan:
             else:
                 ended.append(qualified(pod))
         self.pods += [f"{node}, {how}: {', '.join(some)}" for (node, how), some in sorted(names.items())]
+        if hooked := [qualified(pod) for pod in pods if _has_pre_stop(pod) and not is_evicted(pod)]:
+            self.disruptions.append(
+                f"A restart in place skips preStop hooks, which these Pods have: {', '.join(hooked)}."
+            )
+        if slow := [pod for pod in pods if grace_period([pod]) > _LONG_GRACE]:
+            self.disruptions.append(
+                f"antctl waits up to {grace_period(slow)} s for these Pods to stop, and their Node's other "
+                f"Pods can be down meanwhile: {abbreviate(list(map(qualified, slow)))}."
+            )
         if ended:
             self.losses.append(
                 "These Pods are stopped before they complete. They run again only if their restartPolicy or "
@@ -62,6 +74,11 @@ class Plan:
         }
         blocks = ["\n".join([f"{heading}:", *lines]) for heading, lines in sections.items() if lines]
         return visible("\n\n".join([wrapped(self.title, 0), *blocks])) + "\n"
+
+
+def _has_pre_stop(pod: Object) -> bool:
+    containers = (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
+    return any("preStop" in each.get("lifecycle", {}) for each in containers)
 
 
 def _items(texts: Iterable[str]) -> list[str]:

@@ -11,25 +11,11 @@ from antctl.repository import state
 from antctl.repository.kinds import WORDS
 from antctl.whatif import printing
 from antctl.whatif.preview import compare
+from apis import networkplugins
 from apis.kubernetes.enforcement import ANNOTATION, AUDIT
-from client.resources import (
-    CLUSTER_POLICIES,
-    CUSTOM_RESOURCE_DEFINITIONS,
-    NETWORK_POLICIES,
-    POLICIES,
-    Resource,
-)
+from client.resources import CLUSTER_POLICIES, NETWORK_POLICIES, POLICIES, Resource
 
 _STAGED_BY = "policy.antrea.io/staged-by"  # so that a rollback unstages only these
-_FOREIGN_KINDS = {
-    "Calico": (
-        "networkpolicies.crd.projectcalico.org",
-        "globalnetworkpolicies.crd.projectcalico.org",
-        "networkpolicies.projectcalico.org",
-        "globalnetworkpolicies.projectcalico.org",
-    ),
-    "Cilium": ("ciliumnetworkpolicies.cilium.io", "ciliumclusterwidenetworkpolicies.cilium.io"),
-}
 
 
 def describe_ignored(kube: Kube, plan: Plan) -> None:
@@ -74,14 +60,18 @@ def unstage(kube: Kube) -> None:
             _annotate(kube, policy, {ANNOTATION: None, _STAGED_BY: None})
 
 
-def describe_abandoned(kube: Kube, plan: Plan) -> None:
-    """Add the policies that nothing enforces after a return to Flannel."""
-    found = (
-        each for kind in (NETWORK_POLICIES, CLUSTER_POLICIES, POLICIES) for each in _enforced(kube, kind)
-    )
-    if names := list(map(objects.qualified, found)):
+def describe_abandoned(
+    kube: Kube, plan: Plan, plugin: networkplugins.Plugin = networkplugins.FLANNEL
+) -> None:
+    """Add the policies that nothing enforces after a return to the plugin."""
+    kinds = [*([] if plugin.enforces_network_policies else [NETWORK_POLICIES]), CLUSTER_POLICIES, POLICIES]
+    if names := [objects.qualified(each) for kind in kinds for each in _enforced(kube, kind)]:
         plan.losses.append(
-            f"Flannel enforces no policies, so returned Nodes allow what these deny: {abbreviate(names)}."
+            f"Unless {plugin.name} enforces these policies, returned Nodes allow what they deny: "
+            f"{abbreviate(names)}."
+            if plugin.enforces_network_policies is None
+            else f"{plugin.name} ignores some policies, so returned Nodes allow what these deny: "
+            f"{abbreviate(names)}."
         )
 
 
@@ -95,19 +85,16 @@ def withdraw_reports(kube: Kube, node: str, progress: Progress) -> None:
         progress(f"Warning: the controller may still report policies as realized on {node}: {error}")
 
 
-def describe_foreign(kube: Kube, plan: Plan) -> None:
-    for plugin, kinds in _FOREIGN_KINDS.items():
-        crds = (crd for name in kinds if (crd := kube.get(CUSTOM_RESOURCE_DEFINITIONS.path(name))))
-        found = [
-            f"{each['kind']} {objects.qualified(each)}"
-            for crd in crds
-            for each in objects.instances(kube, crd)
-        ]
-        if found:
-            plan.losses.append(
-                f"{plugin}'s own policies are not converted, and will no longer be enforced: "
-                f"{', '.join(found)}."
-            )
+def describe_foreign(kube: Kube, plan: Plan, plugin: networkplugins.Plugin | None = None) -> None:
+    """Add a plugin's own policies. If its kinds are not known, add those of all plugins."""
+    plugins = [plugin] if plugin and plugin.policies is not None else networkplugins.KNOWN.values()
+    crds = dict.fromkeys(name for each in plugins for name in each.policies or ())
+    found = [f"{obj['kind']} {objects.qualified(obj)}" for name in crds for obj in objects.of_crd(kube, name)]
+    if found:
+        plan.losses.append(
+            "The plugin's own policies are not converted, and will no longer be enforced: "
+            f"{', '.join(found)}."
+        )
 
 
 def _enforced(kube: Kube, kind: Resource = NETWORK_POLICIES) -> list[Object]:

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
-from antctl.install import installer, preflight, versions
+from antctl.install import existing, installer, preflight, versions
 from antctl.install.installer import Prepared
 from antctl.install.uninstaller import TRANSIENT, Uninstaller
-from antctl.kube.client import AGENT, Object, abbreviate, name_of, path_of
-from antctl.migrate import daemonsets, objects, policies
-from antctl.migrate.method import Method
+from antctl.kube.client import Object, abbreviate, path_of
+from antctl.migrate import cniwriters, daemonsets, objects, policies, reinstallers
+from antctl.migrate.features import Features
+from antctl.migrate.method import Method, Run
 from antctl.migrate.plan import Plan
+from apis import networkplugins
 from client.resources import AGENT_INFOS
 
 
 class Replacement(Method):
     """What the migrations from Flannel and from any other plugin have in common."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__(run)
+        self.plugin = networkplugins.named(run.record.plugin)
+        self.previous_enforces_policies = bool(self.plugin.enforces_network_policies)
+        self.features = Features(self.kube, self.plugin, self.previous(), self.nodes.by_name.values())
 
     def previous(self, kind: str = "DaemonSet") -> list[Object]:
         return [obj for obj in self.record.saved.values() if obj["kind"] == kind]
@@ -35,23 +43,15 @@ class Replacement(Method):
                 f"These Nodes have no Pod CIDR: {abbreviate(without_cidr)}. Run kube-controller-manager with "
                 "--allocate-node-cidrs and --cluster-cidr, or use NodeIPAM (docs/tasks/node-ipam.md)."
             )
-        known = {*self.record.saved, AGENT}
-        others = [
-            each
-            for each in _cni_daemon_sets(self.kube.items("/apis/apps/v1/daemonsets"))
-            if path_of(each) not in known
-        ]
-        if multus := [objects.qualified(each) for each in others if "multus" in name_of(each)]:
-            plan.obstacles.append(
-                f"Multus ({abbreviate(multus)}) would keep calling {self.record.plugin}. "
-                "Remove it first, and install it again afterwards."
-            )
-        elif others:
-            plan.notes.append(
-                f"These DaemonSets can write CNI configurations, and keep running: "
-                f"{', '.join(map(objects.qualified, others))}. If one is the plugin, name it with "
-                "--daemon-set."
-            )
+        self.features.describe(plan, settings)
+        if nodes and self.plugin.enforces_network_policies is False:
+            policies.describe_ignored(self.kube, plan)
+        reinstallers.describe(self.kube, self.record.saved.values(), plan, bool(self.previous("Deployment")))
+        for _, release in {
+            found for each in self.record.saved.values() if (found := existing.helm_release(each))
+        }:
+            plan.notes.append(f"An upgrade of the Helm release {release} would reinstall {self.plugin.name}.")
+        cniwriters.describe(self.kube, self.record, plan)
 
     def _describe_installed_image(self, plan: Plan) -> None:
         """The steps on Nodes come from the installed image, which an earlier antctl may have chosen."""
@@ -70,6 +70,9 @@ class Replacement(Method):
         plan.notes.append(
             "Antrea's own policies stop being enforced. If any exist, they and the CRDs are kept."
         )
+        if nodes:
+            policies.describe_abandoned(self.kube, plan, self.plugin)
+            self.features.describe_rollback(plan, self.commands.settings())
         if missing := [path for path in self.record.needed if not self.kube.get(path)]:
             names = ", ".join("/".join(path.split("/")[-2:]) for path in missing)
             plan.obstacles.append(
@@ -85,6 +88,10 @@ class Replacement(Method):
 
     def check_reports(self, reports: preflight.Reports) -> None:
         preflight.require_known_runtimes(reports)
+
+    def make_room(self) -> None:
+        if self.record.stages_policies and not self.record.installed:
+            policies.stage(self.kube, self.progress)
 
     def retire_previous(self) -> None:
         for deployment in self.previous("Deployment"):  # first, because an operator would restore the rest
@@ -113,6 +120,7 @@ class Replacement(Method):
         if self.previous():
             daemonsets.wait_until_ready(self.kube, self.previous(), nodes, self.timeout)
         self.commands.steps(nodes, "restore-plugin", "start-pods")
+        cniwriters.restart_istio(self.kube, nodes, self.timeout)
 
     def restore(self) -> None:
         self.revive_previous()
@@ -120,12 +128,3 @@ class Replacement(Method):
         crds = [crd for crd in self.own_crds() if crd["spec"]["names"]["plural"] not in TRANSIENT]
         unused = not any(objects.instances(self.kube, crd) for crd in crds)
         Uninstaller(self.kube, "", unused, self.timeout, self.progress).run(clean_nodes=False)
-
-
-def _cni_daemon_sets(daemon_sets: list[Object]) -> Iterable[Object]:
-    for each in daemon_sets:
-        volumes = each["spec"]["template"]["spec"].get("volumes", ())
-        if any(
-            volume.get("hostPath", {}).get("path", "").rstrip("/").endswith("cni/net.d") for volume in volumes
-        ):
-            yield each | {"apiVersion": "apps/v1", "kind": "DaemonSet"}

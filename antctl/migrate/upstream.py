@@ -90,6 +90,8 @@ class Upstream(Method):
             )
         if not self.record.installed:
             upstream_features.describe_installation(self.kube, self._saved, self.nodes, plan)
+            crds = (obj for obj in _own_objects().values() if obj["kind"] == "CustomResourceDefinition")
+            upstream_features.describe_version(self.kube, self.record.plugin, crds, plan)
         plan.notes.append("Some policies and settings act differently: read docs/reference/compatibility.md.")
         plan.notes.append(
             "antrea-py's tests run this migration against a stand-in for upstream's agent, which uses "

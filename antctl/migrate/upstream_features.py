@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import ip_address, ip_network
 
 from antctl.health import components
@@ -20,12 +21,13 @@ from antctl.kube.client import (
     name_of,
     path_of,
 )
-from antctl.migrate import daemonsets, objects
+from antctl.migrate import daemonsets, objects, reinstallers
 from antctl.migrate.nodes import Nodes
 from antctl.migrate.plan import Plan
 from apis.kubernetes.enforcement import ANNOTATION, AUDIT
 from client import resources
 
+_NEWEST = (2, 7)
 _NETWORKS = "k8s.v1.cni.cncf.io/networks"
 _BY_HAND = "migrate by hand in a maintenance window (docs/get-started/migrate.md#migrate-by-hand)"
 _POLICIES = (resources.CLUSTER_POLICIES, resources.POLICIES)
@@ -158,15 +160,25 @@ def describe_installation(kube: Kube, saved: Mapping[str, Object], nodes: Nodes,
             f"Helm will no longer list the release {release[1]}, because uninstalling it would delete "
             "antrea-py."
         )
-    marks = {*agent["metadata"].get("labels", {}), *agent["metadata"].get("annotations", {})}
-    if any(key.partition("/")[0].endswith(("argoproj.io", "fluxcd.io")) for key in marks):
-        plan.losses.append(
-            "Argo CD or Flux manages upstream's objects, and would undo the migration. Suspend it."
-        )
+    reinstallers.describe(kube, saved.values(), plan)
     if kube.get(AGGREGATOR):
         plan.notes.append(
             "The flow aggregator stays. Uninstall it before you upgrade; antctl install --flows replaces it."
         )
+
+
+def describe_version(kube: Kube, plugin: str, crds: Iterable[Object], plan: Plan) -> None:
+    """Add what a release after the newest known one can lose. ``crds`` are antrea-py's."""
+    if tuple(map(int, re.findall(r"\d+", plugin)[:2])) <= _NEWEST:
+        return
+    plan.losses.append(
+        f"antrea-py implements Antrea up to {_NEWEST[0]}.{_NEWEST[1]}. The settings, kinds and state on the "
+        f"Nodes that {plugin} has added since then are ignored, and this plan does not list them."
+    )
+    for crd in crds:
+        for obj in objects.of_crd(kube, name_of(crd)):
+            if fields := objects.unknown_fields(obj, crd):
+                plan.losses.append(f"The {obj['kind']} {objects.qualified(obj)} loses {', '.join(fields)}.")
 
 
 def describe_rollback(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 
 import pytest
@@ -24,16 +25,23 @@ def add_node(kube: Kube, name: str, annotations: dict = {}, cidr: str = "", syst
     kube.create("/api/v1/nodes", {"metadata": metadata, "spec": {"podCIDR": cidr}, "status": ready})
 
 
-def add_daemon_set(kube: Kube, name: str) -> None:
+def add_daemon_set(kube: Kube, name: str, *containers: dict, **metadata) -> None:
     pod = {
-        "containers": [{"name": "a", "image": "a"}],
+        "containers": list(containers) or [{"name": "a", "image": "a"}],
         "volumes": [{"name": "a", "hostPath": {"path": "/etc/cni/net.d"}}],
     }
     spec = {
         "selector": {"matchLabels": {"app": name}},
         "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
     }
-    kube.create("/apis/apps/v1/namespaces/kube-system/daemonsets", {"metadata": {"name": name}, "spec": spec})
+    daemon_set = {"metadata": {"name": name, **metadata}, "spec": spec}
+    kube.create("/apis/apps/v1/namespaces/kube-system/daemonsets", daemon_set)
+
+
+def section(output: str, heading: str) -> str:
+    """Return a section of a plan as one line."""
+    lines = output.partition(f"{heading}:\n")[2].splitlines()
+    return " ".join(line.strip() for line in itertools.takewhile(lambda line: line.startswith(" "), lines))
 
 
 def simulate_kubelets(monkeypatch: pytest.MonkeyPatch) -> list[NodeCommand]:

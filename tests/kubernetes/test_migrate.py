@@ -17,15 +17,17 @@ from antctl.migrate.nodes import Nodes
 from antctl.status import reporting
 from antctl.status.migration import RECORD, Phase, Record
 from apis.antrea.migration import LABEL
-from client.resources import EGRESSES, EXTERNAL_IP_POOLS
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS, EGRESSES, EXTERNAL_IP_POOLS
 from tests.cluster.migration import plugins, upstream_objects
 from tests.cluster.migration.egress_owners import EGRESS, POOL
 from tests.kubernetes.cluster import Cluster
-from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node
+from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node, section
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
 Plan = Callable[..., str]
+NEWER_EGRESS = {"spec": {"ipFamilyPolicy": "SingleStack"}}
 
 
 def test_second_run_is_refused_while_the_first_renews_the_lease(
@@ -144,6 +146,7 @@ def test_plan_names_upstreams_features_that_cannot_move_live(
     assert "Found upstream Antrea v2.4.1." in rest
     assert "NodePortLocal" in rest
     assert "deny or pass it in sites" in losses
+    assert "up to 2.7" not in losses
     for obstacle in (
         "wireguard tunnels",
         "no agent for Windows: windows",
@@ -151,6 +154,15 @@ def test_plan_names_upstreams_features_that_cannot_move_live(
         "--set afterwards",
     ):
         assert obstacle in obstacles
+    crd = CUSTOM_RESOURCE_DEFINITIONS.path("egresses.crd.antrea.io")
+    field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/ipFamilyPolicy"
+    kube.patch(crd, [{"op": "add", "path": field, "value": {"type": "string"}}])
+    cluster.kubectl("apply", "-f", "-", input=POOL + EGRESS.format("a", "172.30.0.101"))
+    wait_until(lambda: "ipFamilyPolicy" in kube.patch(EGRESSES.path("a"), NEWER_EGRESS)["spec"])
+    kube.patch(CONTROLLER_INFO, {"version": "v2.10.0"})
+    losses = section(plan(fails=True), "Needs your confirmation")
+    assert "implements Antrea up to 2.7" in losses
+    assert "The Egress a loses spec.ipFamilyPolicy." in losses
 
 
 def test_pool_is_not_changed_while_one_of_its_nodes_is_unreachable(cluster: Cluster, kube: Kube) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import random
 import socket
 from dataclasses import replace
@@ -22,7 +21,7 @@ from apis.antrea.migration import LABEL
 from client.endpoint import tls_context
 from client.resources import ENDPOINT_SLICES, MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from tests.kubernetes.cluster import Cluster
-from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node
+from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node, section
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
@@ -68,11 +67,6 @@ def add_replica(kube: Kube, name: str, node: str, **spec) -> None:
     metadata = {"name": name, "labels": {"kubernetes.io/service-name": "hook"}}
     body = {"metadata": metadata, "addressType": "IPv4", "endpoints": [endpoint]}
     kube.create(ENDPOINT_SLICES.path(namespace="default"), body)
-
-
-def section(output: str, heading: str) -> str:
-    lines = output.partition(f"{heading}:\n")[2].splitlines()
-    return " ".join(line.strip() for line in itertools.takewhile(lambda line: line.startswith(" "), lines))
 
 
 def obstacles(plan, *flags: str) -> str:

@@ -107,9 +107,7 @@ def _stop_pods(node: Node, only_pools: bool, annotation: str) -> None:
     if (runtime := containerruntime.find(node.host / "proc")) is None:
         raise click.ClickException("Pods can be restarted only with containerd or CRI-O")
     with undone_if_disconnected(node.api_servers) as undo:
-        undo.callback(
-            _allow_new_pods, node.host, (node.host / CONFIGURATIONS / cniconfig.OVERRIDE).is_symlink()
-        )
+        undo.callback(_allow_new_pods, node.host, cniconfig.uses_antrea(node.host))
         cniconfig.refuse_new_pods(node.host)
         sandboxes.stop(runtime, is_selected)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack
 from ipaddress import ip_network
-from typing import Any, NamedTuple
+from typing import Any
 
 from agent.container.clean_node import remove_links
 from agent.container.links import ip, kind_of, list_links
@@ -20,36 +20,12 @@ from agent.host.ipsets import remove_ipsets
 from agent.host.nft_netlink import delete_table, list_tables, set_dormant
 from agent.host.routes import PROTOCOL
 from agent.net.model import IPNetwork
-
-
-class Prefixes(NamedTuple):
-    """The beginnings of the names that a plugin uses."""
-
-    devices: tuple[str, ...] = ()
-    chains: tuple[str, ...] = ()
-    sets_and_tables: tuple[str, ...] = ()  # ipsets and nftables tables
-
+from apis import networkplugins
+from apis.networkplugins import Prefixes as Prefixes
 
 DEFAULT_BRIDGE = "cni0"  # of the CNI plugins bridge and flannel
-_FLANNEL = Prefixes(("flannel",), ("FLANNEL-",), ("flannel-",))
-_CALICO = Prefixes(
-    ("vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali"),
-    ("cali-",),
-    ("cali4", "cali6", "calico"),
-)
-_CILIUM = Prefixes(("cilium_", "lxc_health"), ("CILIUM_", "OLD_CILIUM_"), ("cilium_",))
-PLUGINS = {
-    "Flannel": _FLANNEL,
-    "Calico": _CALICO,
-    "Canal": Prefixes(*(first + second for first, second in zip(_FLANNEL, _CALICO, strict=True))),
-    "Cilium": _CILIUM,
-    "GKE Dataplane V2": _CILIUM,
-    "kindnet": Prefixes(chains=("KIND-MASQ-AGENT",), sets_and_tables=("kindnet-",)),
-    "Weave Net": Prefixes(("weave", "vethwe-"), ("WEAVE",), ("weave-",)),
-}
-# These devices belong to the kernel or to Open vSwitch, so they only lose addresses and routes.
-_BORROWED_DEVICES = {"Calico": ("tunl0",), "Kube-OVN": ("ovn0",), "OVN-Kubernetes": ("ovn-k8s-mp0",)}
-_FELIX, _BIRD = "80", "bird"  # route protocols
+PLUGINS = {name: plugin.names for name, plugin in networkplugins.KNOWN.items()}
+_BIRD = "bird"  # a route protocol
 
 
 def devices_of(plugin: str, bridges: Collection[str], named: Collection[str]) -> set[str]:
@@ -81,13 +57,14 @@ def remove(
 
     ``pools`` are Calico's. ``devices`` stay, but lose their addresses and routes in the Pod ranges.
     """
-    names, created = PLUGINS.get(plugin, Prefixes()), _created_devices(plugin)
+    record, created = networkplugins.named(plugin), _created_devices(plugin)
+    names = record.names
     borrowed = _borrowed_devices(plugin, devices) - {gateway}
     tables = [(family, table) for family, table in list_tables() if table.startswith(names.sets_and_tables)]
     with undone_if_disconnected(api_servers) as undo:
         with removals_recorded(undo):
             _disable_devices(created)
-            _clear_ranges((*pod_cidrs, *pools), borrowed, is_calico=plugin in ("Calico", "Canal"))
+            _clear_ranges((*pod_cidrs, *pools), borrowed, record.route_protocols)
         _disable_rules(names.chains, tables, undo)
     remove_links(created, {})
     for family, table in tables:
@@ -105,7 +82,7 @@ def foreign_routes(pod_cidrs: Collection[IPNetwork], gateway: str) -> list[str]:
 
 
 def _created_devices(plugin: str) -> list[str]:
-    return [name for name in list_links() if name.startswith(PLUGINS.get(plugin, Prefixes()).devices)]
+    return [name for name in list_links() if name.startswith(networkplugins.named(plugin).names.devices)]
 
 
 def _pod_bridges(names: Collection[str]) -> set[str]:
@@ -117,7 +94,7 @@ def _pod_bridges(names: Collection[str]) -> set[str]:
 
 
 def _borrowed_devices(plugin: str, named: Collection[str]) -> set[str]:
-    return {*_BORROWED_DEVICES.get(plugin, ()), *named} - _with_default_route()
+    return {*networkplugins.named(plugin).borrowed_devices, *named} - _with_default_route()
 
 
 def _with_default_route() -> set[str]:
@@ -131,12 +108,11 @@ def _disable_devices(names: Collection[str]) -> None:
         ip("address", "flush", "dev", name)
 
 
-def _clear_ranges(cidrs: Collection[IPNetwork], devices: Collection[str], is_calico: bool) -> None:
+def _clear_ranges(cidrs: Collection[IPNetwork], devices: Collection[str], protocols: Collection[str]) -> None:
     routes = list(_routes_in(cidrs))
-    protocols = {_FELIX} if is_calico else set()
     # Calico's BIRD adds a blackhole route for each of the Node's blocks. Without one, BIRD is the host's.
-    if is_calico and any((each.get("type"), each["protocol"]) == ("blackhole", _BIRD) for each, _ in routes):
-        protocols.add(_BIRD)
+    if not any((each.get("type"), each["protocol"]) == ("blackhole", _BIRD) for each, _ in routes):
+        protocols = set(protocols) - {_BIRD}
     selectors = {
         (cidr, "protocol", each["protocol"]) for each, cidr in routes if each["protocol"] in protocols
     }

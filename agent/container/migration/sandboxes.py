@@ -14,10 +14,9 @@ from agent.host.containerruntime import ContainerRuntime
 
 _READY, _RUNNING, _NODE_NETWORK = 0, 1, 2  # values of three CRI enumerations
 _GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
-_MAX_GRACE = 120  # seconds
+_DEFAULT_GRACE = 30  # seconds, as in Kubernetes
 _ROUNDS = 5
 _SETTLE = 1.0  # seconds for the runtime to load a changed CNI configuration, and to finish a sandbox
-_CONCURRENCY = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +49,7 @@ def stop(runtime: ContainerRuntime, is_selected: Callable[[Sandbox], bool]) -> N
         time.sleep(_SETTLE)
         if not (selected := list(filter(is_selected, running(runtime)))):
             return
-        with ThreadPoolExecutor(_CONCURRENCY) as pool:
+        with ThreadPoolExecutor(len(selected)) as pool:  # all grace periods run at the same time
             list(pool.map(partial(_stop, runtime), selected))
     raise OSError(f"the sandbox of the Pod {selected[0].pod} keeps running: see the log of {runtime.name}")
 
@@ -65,7 +64,8 @@ def _stop(runtime: ContainerRuntime, sandbox: Sandbox) -> None:
     with suppress(OSError):
         request = cri.ListContainersRequest(filter={"pod_sandbox_id": sandbox.id}).SerializeToString()
         listed = cri.ListContainersResponse.FromString(runtime.call("ListContainers", request))
-        with ThreadPoolExecutor() as pool:  # StopPodSandbox would kill the containers without a grace period
+        # StopPodSandbox would kill the containers without a grace period.
+        with ThreadPoolExecutor(len(listed.containers) or 1) as pool:
             list(pool.map(partial(_stop_container, runtime), listed.containers))
     with suppress(OSError):
         runtime.call("StopPodSandbox", cri.SandboxRequest(pod_sandbox_id=sandbox.id).SerializeToString())
@@ -74,6 +74,6 @@ def _stop(runtime: ContainerRuntime, sandbox: Sandbox) -> None:
 def _stop_container(runtime: ContainerRuntime, container: cri.ListContainersResponse.Container) -> None:
     if container.state == _RUNNING:
         text = container.annotations.get(_GRACE_PERIOD, "")
-        grace = min(int(text), _MAX_GRACE) if text.isdecimal() else _MAX_GRACE
+        grace = int(text) if text.isdecimal() else _DEFAULT_GRACE
         request = cri.StopContainerRequest(container_id=container.id, timeout=grace)
         runtime.call("StopContainer", request.SerializeToString(), grace)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 
+from tests.cluster import installation
 from tests.cluster.cluster import Cluster, bare
 from tests.cluster.migration import plugins
 from tests.cluster.migration.antctl import (
@@ -50,12 +52,23 @@ def cluster() -> Iterator[Cluster]:
     with bare(nodes=2, kube_proxy=True) as started:
         plugins.install_calico(started)
         started.kubectl("apply", "-f", "-", input=f"{POLICY}---{OBJECTS}")
+        installation.start_dns(started.plane, started.nodes)
+        started.kubectl("-n", "kube-system", "rollout", "status", "--timeout=300s", "deployment/coredns")
         yield started
 
 
 @pytest.fixture(scope="module")
 def probes(cluster: Cluster) -> Probes:
     return Probes(cluster)
+
+
+@contextmanager
+def dns_without_endpoints(cluster: Cluster) -> Iterator[None]:
+    """Like a plugin's leftover programs, this breaks a Service whose Pods are Ready."""
+    patch = ("-n", "kube-system", "patch", "service/kube-dns", "-p")
+    cluster.kubectl(*patch, '{"spec": {"selector": {"outdated": "true"}}}')
+    yield
+    cluster.kubectl(*patch, '{"spec": {"selector": {"outdated": null}}}')
 
 
 def uids(cluster: Cluster) -> list[str]:
@@ -91,7 +104,16 @@ def test_it_refuses_a_pod_cidr_that_overlaps_a_network_of_a_host(cluster: Cluste
 def test_cut_over_restarts_the_sandboxes_of_the_same_pods(cluster: Cluster, probes: Probes) -> None:
     pods = uids(cluster)
     cluster.kubectl("patch", "node/node-2", "--subresource=status", "-p", CALICO_IS_DOWN)
-    assert "They reached each other" in migrate(cluster, *START, answer="y\n")
+    with dns_without_endpoints(cluster):
+        assert "cannot reach the cluster's DNS" in migrate(cluster, *START, answer="y\n", fails=True)
+    output = migrate(cluster)
+    for result in (
+        "a Service with Pod endpoints",
+        "closed their other port",
+        "DNS answered",
+        "are Ready again",
+    ):
+        assert result in output
     assert probes.intruded() == set()
     assert uids(cluster) == pods
     assert [node["spec"].get("taints") for node in get(cluster, "nodes")] == [None, None]
@@ -102,8 +124,11 @@ def test_cut_over_restarts_the_sandboxes_of_the_same_pods(cluster: Cluster, prob
         assert "cali-" not in state
 
 
-def test_rollback_restores_the_plugin(cluster: Cluster, probes: Probes) -> None:
-    migrate(cluster, "--rollback", "--yes")
+def test_rollback_restores_the_plugin_and_fails_until_it_denies(cluster: Cluster, probes: Probes) -> None:
+    assert "pass that a NetworkPolicy denies" in migrate(cluster, "--rollback", "--yes", fails=True)
+    for node in cluster.nodes:  # the stand-in enforces no policy by itself
+        node.machine.shell("iptables -A cali-FORWARD -p tcp --dport 8081 -j DROP")
+    assert "are Ready again" in migrate(cluster, "--rollback")
     assert_only_calico_is_left(cluster, probes)
 
 
