@@ -47,7 +47,9 @@ MAX_REPORT = 4096  # bytes in a termination message
 def other_plugins(directory: Path, root: Path = Path("/")) -> dict[str, str]:
     """Return the main plugin of each CNI configuration that is not Antrea's, by file name."""
     found = ((name, types[0]) for name, types in configurations(root, str(directory.absolute())))
-    return dict(islice((each for each in found if each[1] not in (PLUGIN, "loopback")), MAX_FILES))
+    # Multus only delegates, and the file of its default network is found by itself.
+    others = (each for each in found if each[1] not in (PLUGIN, "loopback") and "multus" not in each[1])
+    return dict(islice(others, MAX_FILES))
 
 
 def supports_kernel_datapath() -> bool:

@@ -8,17 +8,21 @@ reachable, and withdraws it during a long outage. It stays when the agent exits,
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import stat
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from agent.core.cni import confdir
+from agent.core.cni.addons import PLUGIN
 from runtime import log
 
 logger = log.get(__name__)
 
 PACE = 0.5  # seconds between checks
+_PRUNE_EVERY = 10  # checks
 GRACE = 10.0  # seconds to tolerate a problem; restarting vswitchd takes less
 
 
@@ -30,10 +34,10 @@ async def publish_while_well(
 ) -> None:
     """Keep the file published while ``problem`` reports no outage. Runs forever; raises OSError.
 
-    Other programs' entries return after a withdrawal if ``is_installed`` confirms their plugins.
+    Other programs' entries stay, also after a withdrawal, while ``is_installed`` confirms their plugins.
     """
     current = False
-    while True:
+    for number in itertools.count(1):
         try:
             async with asyncio.timeout(GRACE):
                 while reason := problem():
@@ -45,7 +49,16 @@ async def publish_while_well(
         if not (current and os.access(published, os.F_OK)):
             await asyncio.to_thread(_publish, staged, published, is_installed)
             current = True
+        elif number % _PRUNE_EVERY == 0:
+            await asyncio.to_thread(_prune, published, is_installed)
         await asyncio.sleep(PACE)
+
+
+def _prune(published: Path, is_installed: confdir.IsInstalled) -> None:
+    """An installer that stops deletes its plugin, but may not know that its entry has moved to this file."""
+    if is_installed(PLUGIN):  # otherwise the runtime's directories are not known
+        with suppress(OSError):  # CNIPluginReady names the entry
+            confdir.prune(published, is_installed)
 
 
 def _publish(staged: Path, published: Path, is_installed: confdir.IsInstalled) -> None:

@@ -94,8 +94,7 @@ def diagnose(runtime: ContainerRuntime, directories: CNIDirectories, withheld: s
         if missing := [each for each in addons.types(network) if not is_installed(each)]:
             return (
                 f"{path} needs the plugin {missing[0]:.60}, which is not in {', '.join(bin_dirs)}. "
-                "Install it there, or remove its entry. A restart of the agent's Pod installs portmap and "
-                "bandwidth, and removes an uninstalled service mesh from Antrea's file."
+                "Install it there, or remove its entry. For portmap or bandwidth, restart the agent's Pod."
             )
     return ""
 

@@ -56,6 +56,24 @@ async def test_deleted_conflist_is_restored_within_half_a_second(node):
     assert node.published.exists()
 
 
+async def test_entry_is_removed_once_its_plugin_is_known_to_be_uninstalled(tmp_path):
+    node, installed = Node(tmp_path), {"antrea", "istio-cni"}
+    node.staged.write_text('{"plugins": [{"type": "antrea"}]}')
+    node.published.write_text('{"plugins": [{"type": "antrea"}, {"type": "istio-cni"}]}')
+    agent = asyncio.create_task(
+        conflist.publish_while_well(node.staged, node.published, lambda: None, installed.__contains__)
+    )
+    await sleep_until(6)
+    installed.clear()  # the runtime does not answer
+    await sleep_until(12)
+    assert "istio-cni" in node.published.read_text()
+    installed.add("antrea")
+    await sleep_until(18)
+    assert "istio-cni" not in node.published.read_text()
+    assert agent.cancel()
+    await asyncio.wait([agent])
+
+
 async def test_failed_write_leaves_no_temporary_file(tmp_path):
     node = Node(tmp_path)
     node.published.mkdir()

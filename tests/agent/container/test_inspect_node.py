@@ -17,6 +17,7 @@ from agent.container.inspect_node import MAX_REPORT, encode, other_plugins
 
 def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
     files = {
+        "00-multus.conf": '{"type": "multus-shim"}',
         "05-cilium.conflist": '{"plugins": [{"type": "cilium-cni"}, {"type": "portmap"}]}',
         "10-antrea.conflist": '{"plugins": [{"type": "antrea"}]}',
         "10-flannel.conf": '\ufeff{"type": "flannel"}\r\n',
