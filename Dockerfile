@@ -1,7 +1,8 @@
 # The image of the agent, the controller, the flow aggregator and antctl, for amd64 and arm64:
 #
-#   docker build -t antrea-py .
+#   docker build --pull --platform linux/amd64 -t antrea-py .
 #
+# Debian 12's Docker uses the legacy builder, so this file uses no syntax that needs BuildKit.
 # BASE may be any Debian 13 image, such as one with your own mirrors and CA certificates.
 ARG BASE=docker.io/library/debian:13-slim
 
