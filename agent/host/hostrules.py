@@ -6,7 +6,8 @@ The table (inet antrea) is replaced in one transaction whenever its text changes
 - A packet that has an Egress mark but was not translated to the Egress IP is dropped.
 - On the kernel datapath, packets from the host to its Pods get mark bit 31, which exempts kubelet's probes
   from policies. The userspace datapath does not see marks and matches the gateway's address instead.
-  Forwarded packets that are masqueraded to that address get a fixed TTL, so that policies still apply.
+  Forwarded packets with that address get a fixed TTL, so that policies still apply. The host's own packets
+  with any other source get another one, which exempts them.
 - The userspace datapath only taps the host ends of veth pairs, so packets arriving there are dropped before
   the host stack handles them (see also veth.py). Its tunnel packets are forwarded without connection tracking
   (agent.datapath.underlay).
@@ -28,7 +29,7 @@ from agent.host.proberules import probe_chains
 from agent.host.tunnelrules import guard_chains, notrack_chains
 from agent.net.model import IPNetwork, NodeConfig, RemoteNode
 from agent.net.tunnels import source_nat
-from agent.net.wellknown import MASQUERADED_TTL, UNTRACKED_MAC
+from agent.net.wellknown import HOST_LOCAL_TTL, MASQUERADED_TTL, UNTRACKED_MAC
 from apis.antrea.drops import DropReason
 from runtime import log
 
@@ -95,35 +96,43 @@ def _order(cidr: IPNetwork) -> tuple[int, int, int]:
     return cidr.version, int(cidr.network_address), cidr.prefixlen
 
 
-def _mark_local(config: NodeConfig) -> list[str]:
+def _mark_local(config: NodeConfig, match: str = "") -> list[str]:
     return [
-        f'    oifname "{config.gateway_name}" {source} meta mark set meta mark or {HOST_LOCAL_MARK:#x}'
+        f'    oifname "{config.gateway_name}" {match}{source} meta mark set meta mark or {HOST_LOCAL_MARK:#x}'
         for source in local_sources(config)
     ]
 
 
-def _label_masqueraded(config: NodeConfig) -> list[str]:
-    """Return chains that give MASQUERADED_TTL to forwarded packets with the gateway's address.
+def _label_origin(config: NodeConfig) -> list[str]:
+    """Return chains that set a packet's TTL if its source address does not show whether the host sent it.
 
     The origin is known only before source NAT and the address only after it, so a mark links the two chains.
     A MAC address cannot be the label: setting one needs the egress hook of Linux 5.16.
     """
-    to_bridge = f'oifname "{config.gateway_name}"'
+    gateway = f'"{config.gateway_name}"'
+    own, forwarded = (f"meta mark and {HOST_LOCAL_MARK:#x} {operator} 0" for operator in ("!=", "=="))
     lines = [
         "  chain before_snat {",
         "    type filter hook postrouting priority mangle; policy accept;",
-        f"    {to_bridge} meta mark set meta mark and {HOST_LOCAL_MARK - 1:#x}",
-        *_mark_local(config),
+        f"    oifname {gateway} meta mark set meta mark and {HOST_LOCAL_MARK - 1:#x}",
+        # IPv6 forwards packets from elsewhere that claim one of the host's addresses.
+        *_mark_local(config, "meta iif 0 "),
         "  }",
         "  chain after_snat {",
         "    type filter hook postrouting priority 200; policy accept;",
+        f"    oifname != {gateway} accept",
+        # Their TTL has a meaning, and they do not reach the ingress rules.
+        "    ip daddr 224.0.0.0/4 accept",
+        "    ip6 daddr ff00::/8 accept",
+        "    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, nd-redirect } accept",
     ]
     for address in config.gateway_ips:
         family, ttl = ("ip", "ip ttl") if address.version == 4 else ("ip6", "ip6 hoplimit")
-        mark = f"{to_bridge} {family} saddr {address} meta mark and {HOST_LOCAL_MARK:#x}"
         lines += [
-            f"    {mark} == 0 {ttl} set {MASQUERADED_TTL}",
-            f"    {mark} != 0 {ttl} {MASQUERADED_TTL} {ttl} set {MASQUERADED_TTL + 1}",
+            f"    {forwarded} {ttl} {HOST_LOCAL_TTL} {ttl} set {HOST_LOCAL_TTL - 1}",  # a firewall has set it
+            f"    {forwarded} {family} saddr {address} {ttl} set {MASQUERADED_TTL}",
+            f"    {own} {family} saddr {address} {ttl} {MASQUERADED_TTL} {ttl} set {MASQUERADED_TTL + 1}",
+            f"    {own} {family} saddr != {address} {ttl} set {HOST_LOCAL_TTL}",
         ]
     return [*lines, "  }"]
 
@@ -167,7 +176,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: b
             f"    iifgroup {HOST_ENDS} {DISCARD_COPY}",
             f'    iifname "{UNDERLAY}" notrack',
             "  }",
-            *_label_masqueraded(config),
+            *_label_origin(config),
         ]
     lines += guard_chains(config) + _skip_conntrack(config) + probe_chains(config, everything)
     if not track_tunnels:

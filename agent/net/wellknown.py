@@ -29,6 +29,8 @@ IPVS_LINK = "kube-ipvs0"  # kube-proxy assigns the addresses of all Services to 
 
 # Userspace datapath: the TTL of packets that the host has forwarded and masqueraded to the gateway's address.
 MASQUERADED_TTL = 63
+# And that of the host's own packets with any other source. No forwarded packet has it (RFC 5082).
+HOST_LOCAL_TTL = 255
 
 SECONDARY_BRIDGE_ALIAS = "antrea-secondary-bridge"  # identifies its link, whose name the user chooses
 BIRD_CONFIG = "bgp/bird.conf"  # in the agent's run directory

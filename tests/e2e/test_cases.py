@@ -15,6 +15,7 @@ import pytest
 from client.resources import SERVICES
 from lab.handle import Lab
 from lab.probing import Outcome, Probe
+from tests.e2e.nodesources import test_only_the_node_itself_skips_policies_with_any_source
 from tests.e2e.policysets import Operation
 from tests.e2e.runner import SETTLE, Arena, arena_of
 from tests.e2e.test_faults import policy
@@ -23,6 +24,7 @@ from tests.support.podnet import arrives, udp_socket
 from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("dual"), pytest.mark.timeout(600)]
+__all__ = ["test_only_the_node_itself_skips_policies_with_any_source"]
 
 
 @pytest.fixture

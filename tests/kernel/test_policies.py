@@ -20,6 +20,7 @@ from tests.e2e.test_cases import (  # noqa: F401
     test_130_a_protocol_alone_allows_all_its_ports,
     test_131_a_range_allows_its_ports_and_no_others,
     test_an_endpoint_cannot_open_a_denied_service_connection,
+    test_only_the_node_itself_skips_policies_with_any_source,
 )
 
 pytestmark = pytest.mark.kernel

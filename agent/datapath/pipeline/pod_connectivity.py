@@ -31,7 +31,7 @@ from agent.datapath.pipeline.tunnel_guard import LINK_LOCAL, tunnel_guard_flows
 from agent.datapath.pipeline.unconfirmed import unconfirmed_flows
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface, RemoteNode
 from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
-from agent.net.wellknown import EGRESS_REPLY_MAC, MASQUERADED_TTL
+from agent.net.wellknown import EGRESS_REPLY_MAC, HOST_LOCAL_TTL, MASQUERADED_TTL
 from apis.antrea.drops import DropReason
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
@@ -231,7 +231,8 @@ class ConnectivityFlows:
         On the kernel datapath, the host marks its own packets. Marks do not cross the userspace datapath's
         tap, so there the flows match the gateway's IP and port. With proxyAll, the bridge also SNATs external
         traffic to that IP; such traffic is not exempt. Nor are packets that the host masquerades to it, which
-        agent.host.hostrules labels with a TTL.
+        agent.host.hostrules labels with a TTL. Another TTL labels the host's own packets with other sources,
+        such as the one that Istio's ambient mode gives to kubelet's probes.
         """
         flow, table = self._build.flow, t.INGRESS_SECURITY_CLASSIFIER
         if not self._node.userspace_datapath:
@@ -245,9 +246,11 @@ class ConnectivityFlows:
         own = (r.SNAT_MARK.match(0),) if self._node.proxy_all else ()
         for address in self._node.gateway_ips:
             source = m.nw_src(address)
-            yield flow(table, HIGH, source, from_gateway, m.ct_state("-rpl+trk"), *own, goto=Stage.CONNTRACK)
             sctp = m.protocol(f.PROTO_SCTP, address.version)
-            yield flow(table, HIGH, sctp, source, from_gateway, goto=Stage.CONNTRACK)
+            for label in (source, m.exact(f.IP_TTL, HOST_LOCAL_TTL)):
+                local = (m.ip(address.version), label, from_gateway)
+                yield flow(table, HIGH, *local, m.ct_state("-rpl+trk"), *own, goto=Stage.CONNTRACK)
+                yield flow(table, HIGH, sctp, *local, goto=Stage.CONNTRACK)
             masqueraded = (source, from_gateway, m.exact(f.IP_TTL, MASQUERADED_TTL), *own)
             to_pod = r.PKT_DESTINATION.match(0)
             yield flow(table, HIGH + 1, *masqueraded, to_pod, goto=self._build.next(table))
