@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
@@ -43,9 +42,20 @@ class ServiceWatches:
 
     def control_plane(self, namespace: str) -> list[IPAddress]:
         """Return the IPs of the Kubernetes API and of the antrea-controller in ``namespace``."""
+        server = self.api_server()
+        return ([server[0]] if server else []) + self.control_plane_endpoints(namespace)
+
+    def api_server(self) -> tuple[IPAddress, int] | None:
+        """Return the IP and port at which the agent reaches Kubernetes, or None if it uses a host name."""
+        url = urlsplit(self._client.endpoint.url)
+        try:
+            return ip_address(url.hostname or ""), url.port or (80 if url.scheme == "http" else 443)
+        except ValueError:
+            return None
+
+    def control_plane_endpoints(self, namespace: str) -> list[IPAddress]:
+        """Return the IPs of each kube-apiserver and of each antrea-controller in ``namespace``."""
         found: list[IPAddress] = []
-        with suppress(ValueError):  # a host name; the endpoints below cover it
-            found.append(ip_address(urlsplit(self._client.endpoint.url).hostname or ""))
         for service in ("default/kubernetes", f"{namespace}/{CONTROLLER}"):
             found += {endpoint.ip for part in self.endpoints.of(service) for endpoint in part.endpoints}
         return found

@@ -10,6 +10,7 @@ from agent.core.conntrack.entries import Entry
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import ServiceProxy
+from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.proxy import failed_endpoints
 from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.controller import ProxyController
@@ -21,6 +22,7 @@ from agent.features.proxy.options import Options
 from agent.features.proxy.service_flows import ServiceFlows
 from agent.net.model import IPAddress, ServiceName
 from runtime.tasks import Supervisor
+from runtime.workqueue import ReconcileLoop
 
 
 class AntreaProxy(Feature, ServiceProxy):
@@ -73,10 +75,26 @@ class AntreaProxy(Feature, ServiceProxy):
             connections=self._connections,
         )
         self.metric_collectors = [ProxyCollector(self._controller.ports, watches, options.versions)]
+        self._commits = ReconcileLoop(
+            "dsr-exceptions", self._commit, expected=(ProgrammerError,), at_start=False
+        )
+        if node.dsr:
+            self._flows.set_host_addresses(agent.local_addresses.assigned)
+            agent.local_addresses.on_change(self._note_host_addresses)
+
+    def _note_host_addresses(self) -> None:
+        self._flows.set_host_addresses(self.agent.local_addresses.assigned)
+        self._commits.trigger()
+
+    async def _commit(self) -> None:
+        await self._controller.synced.wait()
+        await self.agent.switch.programmer.commit()
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.on_close("failed-endpoints", self._connections.failed.close)
         supervisor.start("proxy", self._controller.run)
+        if self.agent.node.dsr:
+            supervisor.start("dsr-exceptions", self._commits.run)
         if self._host is not None:
             supervisor.start("proxy-host", self._host.run)
         else:
@@ -104,8 +122,8 @@ def _host(agent: Agent) -> HostServices:
 
     def untouched() -> list[IPAddress]:
         """Return the Node and control plane IPs. Redirecting one for a Service could cut the agent off."""
-        of_nodes = [ip for one in (nodes.known or {}).values() for ip in one.node_ips]
-        return of_nodes + watches.control_plane(agent.settings.namespace)
+        of_nodes = [ip for one in (nodes.known or {}).values() for ip in (*one.node_ips, *one.transport_ips)]
+        return of_nodes + watches.control_plane_endpoints(agent.settings.namespace)
 
     health = None
     if not proxy.disable_service_health_check_server:
@@ -122,4 +140,5 @@ def _host(agent: Agent) -> HostServices:
         untouched=untouched,
         cluster_ips=watches.cluster_ips,
         conntrack=agent.conntrack,
+        api_server=watches.api_server(),
     )

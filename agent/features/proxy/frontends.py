@@ -51,4 +51,5 @@ def _of_port(service: Service, port: Port, cluster_ip: IPAddress, options: Optio
     ):
         for ip in ips if wanted else ():
             if ip.version == version:
-                yield Frontend(entrance, ip, port.port, local_only=local, direct_return=direct, sources=only)
+                announced = entrance is FrontendType.LOAD_BALANCER and bool(service.pool)
+                yield Frontend(entrance, ip, port.port, local, direct, sources=only, announced=announced)

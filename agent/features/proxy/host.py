@@ -15,11 +15,11 @@ from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.services.clusterips import ClusterIPs
 from agent.features.proxy.connections import ServiceConnections
 from agent.features.proxy.health import HealthServers
-from agent.features.proxy.host_frontends import HostFrontends
+from agent.features.proxy.host_frontends import HostFrontends, port_element
 from agent.features.proxy.hostroutes import PROTOCOL, HostRoutes, remove_routes
 from agent.features.proxy.hosttable import TABLE, HostTable, set_name, set_route_localnet
 from agent.features.proxy.model import Changes
-from agent.features.proxy.nodeaddresses import node_addresses
+from agent.features.proxy.nodeaddresses import node_addresses, node_subnets
 from agent.host.hostwatch import TRUCE, HostSubscription
 from agent.host.localaddresses import Role, local_addresses
 from agent.host.netlink import Netlink
@@ -55,13 +55,15 @@ class HostServices:
         untouched: Callable[[], Collection[IPAddress]] = tuple,
         cluster_ips: ClusterIPs | None = None,
         conntrack: ConntrackReconciler | None = None,
+        api_server: tuple[IPAddress, int] | None = None,
     ) -> None:
         """Create the reconciler. ``cluster_ips`` has the networks to route into OVS.
 
         ``node_port_addresses`` limits the IPs that serve NodePorts; empty means all. ``untouched`` returns
         the Node and control plane IPs in a stable order. They are never redirected, even as a Service's
-        external IP, because tunnels and the agent's watches depend on them. Without the agent's
-        ``conntrack``, it runs a reconciler of its own.
+        external IP, because tunnels and the agent's watches depend on them. ``api_server`` is the IP and
+        port at which the agent reaches Kubernetes; Services may use the other ports of that IP. Without the
+        agent's ``conntrack``, it runs a reconciler of its own.
         """
         # The IPs that serve NodePorts to all clients, including Pods.
         self.addresses: frozenset[IPAddress] = frozenset()
@@ -72,6 +74,8 @@ class HostServices:
         self._untouched = untouched
         self._kept: Collection[IPAddress] = ()  # ``untouched`` at the last pass
         self._kept_texts: frozenset[str] = frozenset()
+        self._api_ips = {str(api_server[0])} if api_server else set()
+        self._api_ports = {port_element(str(api_server[0]), "TCP", api_server[1])} if api_server else set()
         self._demand = HostFrontends(sctp=not node.userspace_datapath)
         self._cluster_ips = cluster_ips or ClusterIPs()
         self._reached: frozenset[IPAddress] = frozenset()  # ``addresses``, and 127.0.0.1 from this host
@@ -176,6 +180,7 @@ class HostServices:
             addresses = await self._netlink.run(
                 lambda _: node_addresses(self._node.gateway_name, self._cidrs)
             )
+            subnets = await self._netlink.call(lambda: node_subnets(self._node.gateway_name))
             if not self._node.nft_fib:
                 self._local = await self._netlink.call(
                     lambda: {str(one.ip) for one in local_addresses(Role.ANY)}
@@ -185,6 +190,7 @@ class HostServices:
             self._report([f"The node's addresses cannot be read: {error}."])
             return
         self._reached = addresses
+        self._demand.set_subnets(subnets)
         before, self.addresses = self.addresses, frozenset(ip for ip in addresses if not ip.is_loopback)
         if before != self.addresses:
             for callback in self._listeners:
@@ -214,7 +220,8 @@ class HostServices:
             self._kept, self._kept_texts = kept, frozenset(map(str, kept))
         families = {ip.version for ip in self._node.gateway_ips}
         external = {
-            version: self._demand.external_ips[version].keys() - self._kept_texts for version in families
+            version: self._demand.routed_ips(version) - self._kept_texts - self._api_ips
+            for version in families
         }
         destinations: dict[int, Set[str]] = {
             version: external[version].union(self._cluster_networks(version)) for version in families
@@ -225,6 +232,8 @@ class HostServices:
             elements[set_name("nodeaddress", version)] = here
             elements[set_name("nodeport", version)] = self._demand.node_ports[version].keys()
             elements[set_name("externalip", version)] = external[version] - self._local
+            ports = self._demand.ports_without(version, self._kept_texts)
+            elements[set_name("externalport", version)] = ports - self._api_ports
         try:
             problems += await self._routes.apply(destinations)  # these concern single addresses
         except (LookupError, OSError) as error:

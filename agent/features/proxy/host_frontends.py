@@ -7,11 +7,11 @@ routes use, which makes large sets fast to compare.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from ipaddress import ip_network
+from collections.abc import Iterator, Set
+from ipaddress import ip_address, ip_network
 
 from agent.features.proxy.model import BalancedPort, FrontendType, PortKey
-from agent.net.model import IPAddress
+from agent.net.model import IPAddress, IPNetwork
 
 VERSIONS = (4, 6)
 # Link-local addresses that the node needs: the agent's own, and the metadata service of clouds.
@@ -26,6 +26,10 @@ class HostFrontends:
         self._sctp = sctp
         self.node_ports: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
         self.external_ips: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
+        self.external_ports: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
+        self._exclusive: Counter[str] = Counter()  # external IPs that need a route even on the local network
+        self._subnets: Set[IPNetwork] = frozenset()
+        self._on_link: set[str] = set()  # the external IPs in those subnets
         self._of: dict[PortKey, list[tuple[Counter[str], str]]] = {}
 
     def put(self, key: PortKey, port: BalancedPort | None) -> None:
@@ -35,10 +39,41 @@ class HostFrontends:
             self._of[key] = needed
             for counter, text in needed:
                 counter[text] += 1
+                if counter is self.external_ips[key.version] and counter[text] == 1:
+                    self._classify(text)
         for counter, text in before:
             counter[text] -= 1
             if not counter[text]:
                 del counter[text]
+                if counter is self.external_ips[key.version]:
+                    self._on_link.discard(text)
+
+    def set_subnets(self, subnets: Set[IPNetwork]) -> None:
+        """Set the networks that the host's interfaces are in."""
+        if subnets != self._subnets:
+            self._subnets, self._on_link = subnets, set()
+            for ips in self.external_ips.values():
+                for text in ips:
+                    self._classify(text)
+
+    def routed_ips(self, version: int) -> set[str]:
+        """Return the external IPs that are routed into the bridge with all their ports.
+
+        An IP in one of the host's subnets is not: a neighbor may have it, and serve other ports there.
+        """
+        return self.external_ips[version].keys() - self._on_link.difference(self._exclusive)
+
+    def ports_without(self, version: int, ips: Set[str]) -> Set[str]:
+        """Return the external ports, except those of these IPs."""
+        ports = self.external_ports[version].keys()
+        if self.external_ips[version].keys().isdisjoint(ips):
+            return ports
+        return {each for each in ports if each.partition(" ")[0] not in ips}
+
+    def _classify(self, text: str) -> None:
+        ip = ip_address(text)
+        if any(ip in subnet for subnet in self._subnets):
+            self._on_link.add(text)
 
     def _needed(self, key: PortKey, port: BalancedPort) -> Iterator[tuple[Counter[str], str]]:
         if port.protocol == "SCTP" and not self._sctp:
@@ -49,7 +84,19 @@ class HostFrontends:
             elif frontend.ip is None or frontend.entrance is FrontendType.CLUSTER_IP:
                 continue
             elif _can_be_routed(frontend.ip):
-                yield self.external_ips[frontend.ip.version], str(frontend.ip)
+                text = str(frontend.ip)
+                yield self.external_ips[frontend.ip.version], text
+                yield (
+                    self.external_ports[frontend.ip.version],
+                    port_element(text, port.protocol, frontend.port),
+                )
+                if frontend.direct_return or frontend.announced:
+                    yield self._exclusive, text
+
+
+def port_element(ip: str, protocol: str, port: int) -> str:
+    """Return an external port as an element of an nftables set."""
+    return f"{ip} . {protocol.lower()} . {port}"
 
 
 def _can_be_routed(ip: IPAddress) -> bool:

@@ -2,6 +2,7 @@
 
     to a NodePort of this Node ─▶ DNAT to the virtual IP ─▶ antrea-gw0
     to an external IP ──────────▶ notrack ────────────────▶ antrea-gw0
+    to a port of a shared IP ───▶ see ``shared_ips`` ─────▶ antrea-gw0
     from the bridge's virtual IP ─▶ masquerade
 
 Its chains run before kube-proxy's, because OVS could not recognize traffic that the host had already
@@ -17,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Set
 from pathlib import Path
 
+from agent.features.proxy.shared_ips import shared_ip_chains, shared_ip_rules
 from agent.host.localsources import local_senders
 from agent.host.nft import NftError, Table
 from agent.host.nft_drops import drop
@@ -33,6 +35,7 @@ _TYPES = {
     "nodeport": "meta l4proto . th dport",
     "nodeaddress": "{family} daddr",
     "externalip": "{family} daddr",
+    "externalport": "{family} daddr . meta l4proto . th dport",
 }
 
 
@@ -114,6 +117,7 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         "nat-postrouting-proxy-all": ["type nat hook postrouting priority srcnat; policy accept;"],
     }
     before, leaving, to_host, from_host, after = chains.values()
+    chains |= shared_ip_chains()
     spoofed = drop(DropReason.SPOOFED_SOURCE)
     before += [f"iifname {gateway} ip {which} 127.0.0.0/8 {spoofed}" for which in ("saddr", "daddr")]
     for own in node.gateway_ips:
@@ -121,7 +125,7 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         for kind in _TYPES:
             name = set_name(kind, version)
             lines += [f"set {name} {{", f"  typeof {_SETS[name]}"]
-            if elements[name]:
+            if elements.get(name):
                 lines.append(f"  elements = {{ {', '.join(elements[name])} }}")
             lines.append("}")
         # Node IPs stay tracked even if a Service lists them, because all host traffic uses them.
@@ -134,6 +138,8 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         )
         before += [to_service, from_service]
         leaving.append(to_service)
+        for chain, rule in shared_ip_rules(node, version, set_name("externalport", version)):
+            chains[chain].append(rule)
         to_node = (
             f"{family} daddr @{set_name('nodeaddress', version)} "
             f"meta l4proto . th dport @{set_name('nodeport', version)} "
@@ -143,6 +149,11 @@ def contents(node: NodeConfig, elements: Elements) -> str:
         from_host.append(to_node)
         for sender in local_senders(node, version):
             local = f"oifname {gateway} {sender} {family} saddr != {own}"
+            if version == 6:  # masquerading would choose the destination, if the host has that address
+                shared = f"{_SETS['externalport-6']} @externalport-6"
+                after += [
+                    f"{local} {shared} {rule}" for rule in source_nat(node.tunnels, own, fully_random=True)
+                ]
             after += [f"{local} {rule}" for rule in source_nat(node.tunnels, fully_random=True)]
         after += [f"{family} saddr {VIRTUAL_IP[version]} {rule}" for rule in source_nat(node.tunnels)]
     for name, rules in chains.items():

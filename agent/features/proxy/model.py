@@ -43,6 +43,7 @@ class Frontend(msgspec.Struct, frozen=True):
     local_only: bool = False  # the traffic policy is Local: only endpoints of this node
     direct_return: bool = False  # DSR: answers do not come back this way
     sources: tuple[IPNetwork, ...] = ()  # allowed clients; empty allows all
+    announced: bool = False  # ServiceExternalIP announces the IP, so no host has it on an interface
 
     @property
     def external(self) -> bool:

@@ -22,3 +22,12 @@ def node_addresses(gateway_name: str, cidrs: Collection[IPNetwork] = ()) -> froz
         and not (one.ip.is_link_local or one.ip == _LOOPBACK6)
         and (not cidrs or any(one.ip in cidr for cidr in cidrs if cidr.version == one.ip.version))
     )
+
+
+def node_subnets(gateway_name: str) -> frozenset[IPNetwork]:
+    """Return the networks that the Node shares with other hosts. Blocks, and raises OSError."""
+    return frozenset(
+        ipaddress.ip_network((one.ip, one.prefix_length), strict=False)
+        for one in local_addresses(Role.NODE, gateway_name)
+        if one.prefix_length < one.ip.max_prefixlen
+    )

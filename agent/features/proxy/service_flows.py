@@ -26,6 +26,7 @@ logger = log.get(__name__)
 
 STATIC = "service"
 NODE_PORTS = f"{STATIC}/node-ports"
+HOST_ADDRESSES = f"{STATIC}/host-addresses"
 
 Numbers = tuple[int, ...]
 
@@ -62,6 +63,10 @@ class ServiceFlows:
         """Set the Node IPs at which local Pods reach NodePorts without going through the host."""
         if t.NODE_PORT_MARK in self._programmer.layout:
             self._programmer.set_flows(NODE_PORTS, list(node_port_flows(self._build, addresses)))
+
+    def set_host_addresses(self, addresses: Collection[IPAddress]) -> None:
+        """Set the IPs on the host's interfaces, which are balanced without direct server return."""
+        self._programmer.set_flows(HOST_ADDRESSES, list(self._nat.without_direct_return(addresses)))
 
     def apply(self, changes: Changes) -> None:
         """Update or delete these Service ports, leaving the others unchanged."""

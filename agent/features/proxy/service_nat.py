@@ -16,7 +16,7 @@ Replies must return through this bridge to reverse the DNAT, so these connection
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
@@ -178,3 +178,11 @@ class ServiceNAT:
         for version in self._families:
             commit = a.ct(r.ZONE[version], table=following, commit=True)
             yield flow(t.ENDPOINT_DNAT, HIGH, m.ip(version), r.DIRECT_RETURN.match(1), do=(commit,))
+
+    def without_direct_return(self, addresses: Iterable[IPAddress]) -> Iterator[Flow]:
+        """Yield the flows that use NAT instead of DSR for these IPs. The host must see their replies."""
+        table = t.DSR_SERVICE_MARK
+        for ip in addresses:
+            if ip.version == 4 and 4 in self._families:
+                new = (m.nw_dst(ip), m.ct_state("+new+trk"))
+                yield self._build.flow(table, HIGH, *new, goto=self._build.next(table))

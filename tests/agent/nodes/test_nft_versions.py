@@ -44,7 +44,7 @@ ELEMENTS = {
     hosttable.set_name(kind, ip.version): {"tcp . 30080" if kind == "nodeport" else str(ip)}
     for kind in ("nodeport", "nodeaddress", "externalip")
     for ip in ADDRESSES
-}
+} | {hosttable.set_name("externalport", ip.version): {f"{ip} . tcp . 80"} for ip in ADDRESSES}
 RULE = into(
     "deny", 0, Action.REJECT, ServicePort("TCP", 80), ServicePort("ICMP"),
     peers=["10.1.0.0/16", "10.3.0.0/16", *map(str, ADDRESSES)],

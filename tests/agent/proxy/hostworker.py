@@ -29,6 +29,7 @@ class Setup:
     node_port_addresses: tuple[IPNetwork, ...] = ()
     untouched: tuple[IPAddress, ...] = ()
     health: tuple[str, int] | None = None
+    api_server: tuple[IPAddress, int] | None = None
 
 
 def encode(something: Any) -> bytes:
@@ -55,6 +56,7 @@ async def main() -> None:
         node_port_addresses=setup.node_port_addresses,
         untouched=lambda: setup.untouched,
         cluster_ips=cluster_ips,
+        api_server=setup.api_server,
     )
     running = asyncio.create_task(host.run())
     while (changes := await receive()) is not None:
