@@ -30,6 +30,7 @@ class PacketPath(msgspec.Struct, frozen=True, rename="camel"):
     multicast: bool = False
     guarded_tunnel_port: str = ""  # such as "6081/UDP": Pods cannot connect to it through the host
     host_addresses: tuple[str, ...] = ()  # of any interface, such as that of NodeLocal DNSCache
+    tracks_shared_ips: bool = False  # earlier agents track no connection to an external IP
 
     def handles(self, service: Service, protocol: str) -> bool:
         """Return whether AntreaProxy balances the Service, rather than leaving it to kube-proxy."""

@@ -18,6 +18,7 @@ class _Labels(msgspec.Struct, frozen=True, gc=False):
 
 class _Annotations(msgspec.Struct, frozen=True, gc=False):
     mode: str = msgspec.field(default="", name="service.antrea.io/load-balancer-mode")
+    pool: str = msgspec.field(default="", name="service.antrea.io/external-ip-pool")
 
 
 class _Metadata(msgspec.Struct, frozen=True, gc=False, rename="camel"):

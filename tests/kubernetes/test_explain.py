@@ -287,3 +287,28 @@ async def test_paths(
     printed = await explain(f"{words} -n shop", shared_cluster.kubeconfig)
     assert printed.partition(": ")[2].startswith(verdict), printed
     assert text in printed
+
+
+async def test_node_policies_filter_only_the_replies_that_the_host_does_not_track(
+    explain: Explain, shared_cluster: Cluster
+) -> None:
+    kube, admin = shared_cluster.kube, shared_cluster.kubeconfig
+    closed = "priority: 5, appliedTo: [{nodeSelector: {}}], ingress: [{action: Drop}]"
+    tracks, remark = {**ALL, "tracksSharedIps": True}, "which the Node does not track"
+
+    async def is_filtered(settings: object, subnet: str = "172.16.0.1/24") -> bool:
+        metadata = {"annotations": {packetpath.ANNOTATION: json.dumps(settings)}}
+        info = {"metadata": metadata, "networkInfo": {"transportInterfaceIPs": [subnet]}}
+        await kube.patch(AGENT_INFOS.path("node-1"), info)
+        return remark in await explain("node/node-1 192.0.2.50:80 -n shop", admin)
+
+    await apply_all(
+        kube, parse(manifest("crd.antrea.io/v1beta1", "ClusterNetworkPolicy", "closed", closed, ""), "test")
+    )
+    try:
+        await eventually(lambda: is_filtered(tracks))
+        assert await is_filtered(ALL, "192.0.2.1/24"), "an older agent"
+        assert not await is_filtered(tracks, "192.0.2.1/24")
+        assert not await is_filtered({**tracks, "hostAddresses": ["192.0.2.50"]})
+    finally:
+        await kube.delete("/apis/crd.antrea.io/v1beta1/clusternetworkpolicies/closed")

@@ -28,5 +28,6 @@ def packet_path(settings: Settings, node: NodeConfig) -> PacketPath:
         node_policies=settings.gates.enabled("NodeNetworkPolicy"),
         exempt_ports=tuple(f"{port}/{name.upper()}" for name in exempt for port in sorted(exempt[name])),
         filters_masqueraded=True,
+        tracks_shared_ips=True,
         guarded_tunnel_port=f"{guarded.port}/{guarded.protocol.upper()}" if guarded and guarded.port else "",
     )

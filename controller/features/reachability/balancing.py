@@ -125,7 +125,7 @@ class Balancing:
             path = await forwarding.leave(path)
         if source.is_node and by_antrea and frontend.kind is not Kind.NODE_PORT:
             path = await forwarding.leave(path)  # the Node's own NodePort counts as loopback traffic
-            if frontend.is_external and source.side.policies:
+            if frontend.is_external and source.side.policies and not frontend.is_tracked_by(node):
                 peers = {frontend.address: path.destination.side.end}
                 reply = path.traffic._replace(port=EPHEMERAL_PORT)
                 remark = "this is the reply, which the Node does not track for external addresses"

@@ -11,7 +11,7 @@ from apis.kubernetes.services import Service, ServicePort
 from apiserver.errors import bad_request
 from computation.reachability.ends import Traffic
 from controller.features.reachability.inventory import Services, canonical
-from controller.features.reachability.topology import parse_ips
+from controller.features.reachability.topology import NodeView, parse_ips
 
 
 class Kind(enum.Enum):
@@ -67,6 +67,17 @@ class Frontend(NamedTuple):
         mode = annotations.mode if annotations else ""
         enabled = settings.dsr and {"nat": False, "dsr": True}.get(mode, settings.dsr_by_default)
         return enabled and self.version == 4 and self.kind in (Kind.EXTERNAL_IP, Kind.LOAD_BALANCER)
+
+    def is_tracked_by(self, node: NodeView) -> bool:
+        """Return whether the Node's host tracks connections to this external address.
+
+        It does if it has the address, or if a neighbor in its subnet may have it.
+        """
+        settings, annotations = node.settings, self.service.metadata.annotations
+        announced = self.kind is Kind.LOAD_BALANCER and bool(annotations and annotations.pool)
+        on_link = any(map(node.is_on_link, parse_ips([self.address], self.version)))
+        shared = on_link and not announced and not self.uses_dsr(settings)
+        return settings.tracks_shared_ips and (shared or canonical(self.address) in settings.host_addresses)
 
 
 def describe(service: Service) -> str:
