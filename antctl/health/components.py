@@ -27,6 +27,7 @@ from antctl.kube.pods import container_statuses, diagnose, is_unreachable, node_
 from antctl.output import decode
 from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
+from apis.flow.query import GROUP as FLOW_GROUP
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
@@ -266,13 +267,25 @@ def api_services(kube: Kube) -> Component:
         if name not in found:
             problems.append(Problem(name, "the APIService is missing", REINSTALL))
         elif (available := condition(found[name], "Available")).get("status") != "True":
-            service = "{namespace}/{name}".format(**found[name]["spec"]["service"])
-            remedy = (
-                f"Check that the Service {service} has ready Pods, and that no firewall blocks "
-                "kube-apiserver (docs/get-started/install.md#firewall-ports)."
-            )
-            problems.append(Problem(name, available.get("message") or "it is not available", remedy))
+            problems.append(_unavailable(found[name], available.get("message") or "it is not available"))
     return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
+
+
+def _unavailable(api_service: Object, cause: str) -> Problem:
+    """Kubernetes deletes a Namespace only if it can discover all API groups."""
+    name, spec = name_of(api_service), api_service["spec"]
+    remedy = (
+        "Check that the Service {namespace}/{name} has ready Pods, and that no firewall blocks "
+        "kube-apiserver (docs/get-started/install.md#firewall-ports)."
+    ).format(**spec["service"])
+    if spec.get("group") == FLOW_GROUP:
+        remedy += (
+            f" To leave the aggregator stopped, run kubectl delete apiservice {name}, "
+            "and apply its manifests again when you start it."
+        )
+    return Problem(
+        name, f"Kubernetes cannot finish deleting any Namespace until it is available: {cause}", remedy
+    )
 
 
 def feature_gates(kube: Kube) -> Component | None:
