@@ -5,19 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 
-from aiohttp import web
-
 from aggregator.config import AggregatorConfig
 from aggregator.forwarding import CollectorSink
 from aggregator.sink import Sink
 from aggregator.sinks.clickhouse import ClickHouseSink
 from aggregator.sinks.logfile import LogSink
 from aggregator.sinks.s3 import S3Sink
-from apis.flow.query import GROUP, VERSION
-from apiserver import errors
-from apiserver.endpoints import Endpoint
-from apiserver.request import Context
-from apiserver.resources import ResourceInfo
+from aggregator.store.resource import NoStore
 from apiserver.server import ApiServer
 from runtime.errors import ConfigurationError
 
@@ -45,7 +39,7 @@ def wanted(config: AggregatorConfig, cluster: str) -> Iterator[tuple[str, object
 def store(config: AggregatorConfig, server: ApiServer) -> Sink | None:
     """Set up the embedded flow store and serve it as flows.flow.antrea.io."""
     if not config.flow_store.enable or config.mode != "Aggregate":
-        server.register(_NoStore())
+        server.register(NoStore())
         return None
     _require_duckdb("flowStore.enable")
     from aggregator.store.endpoint import FlowEndpoint
@@ -68,26 +62,3 @@ def _require_duckdb(setting: str) -> None:
             f'{setting} needs DuckDB, which is in the extra "store": '
             "run `pip install '.[store]'` in a checkout, or change the setting."
         )
-
-
-class _NoStore(Endpoint):
-    """Serves the API while the store is off: an unavailable APIService blocks every Namespace deletion."""
-
-    def __init__(self) -> None:
-        super().__init__(
-            ResourceInfo(
-                group=GROUP,
-                version=VERSION,
-                plural="flows",
-                kind="Flow",
-                namespaced=True,
-                verbs=("list", "watch"),
-            )
-        )
-
-    async def list(self, ctx: Context) -> web.StreamResponse:
-        raise errors.bad_request(
-            "flow-aggregator keeps no flows: that needs flowStore.enable and the mode Aggregate"
-        )
-
-    watch = list

@@ -81,6 +81,7 @@ class ResourceInfo:
     items_typed: bool = False  # a custom resource: items of lists carry their kind, no strategic merge patch
     warning: str = ""  # sent as a Warning header with every response
     not_found_name: str = ""  # the resource's name in NotFound; upstream's control plane uses the singular
+    unlisted_verbs: tuple[str, ...] = ()  # those of ``verbs`` that are served, but left out of discovery
     api_version: str = dataclass_field(init=False)  # precomputed: every watch event reads it
 
     def __post_init__(self) -> None:

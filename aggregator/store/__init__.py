@@ -4,4 +4,5 @@
     server.register(FlowEndpoint(store))               # endpoint.py: flows.flow.antrea.io
 
 ``database.py`` maintains the file and its size limit, and ``sql.py`` turns a FlowQuery into SQL.
+``resource.py`` describes the API, and serves it while the store is off.
 """

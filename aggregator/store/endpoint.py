@@ -18,16 +18,17 @@ from aiohttp import web
 from aggregator.redaction import may_see_peers
 from aggregator.sinks.batching import Unavailable
 from aggregator.store.database import Answer
+from aggregator.store.resource import FLOWS as FLOWS
+from aggregator.store.resource import empty_watch, flow_list
 from aggregator.store.sink import FlowStore
-from apis.flow import words
-from apis.flow.outcome import UNKNOWN
-from apis.flow.query import GROUP, QUERY_VERSION, VERSION, FlowQuery
+from apis import labels
+from apis.flow.query import FlowQuery
 from apis.flow.record import Flow
 from apiserver import errors
 from apiserver.endpoints import Endpoint, aborter
 from apiserver.parsing.options import read_options
 from apiserver.request import JSON, Context, truthy
-from apiserver.resources import Column, Object, ResourceInfo
+from apiserver.resources import Object
 from apiserver.responses import render, table
 from apiserver.watch.stream import STUCK_SECONDS
 
@@ -35,27 +36,7 @@ AT_ONCE = 32  # lists, and watches; one user gets half of them
 BOOKMARK_SECONDS = 15.0
 STEP = 1000  # records that a watch sends at a time
 _END = 2**63 - 1
-
-
-def _flow(document: Object) -> Flow:
-    return msgspec.convert(document, Flow)
-
-
-FLOWS = ResourceInfo(
-    group=GROUP,
-    version=VERSION,
-    plural="flows",
-    kind="Flow",
-    namespaced=True,
-    verbs=("list", "watch"),
-    columns=(
-        Column("Source", lambda document: words.source(_flow(document))),
-        Column("Destination", lambda document: words.destination_with_domain(_flow(document))),
-        Column("Port", lambda document: words.port(_flow(document))),
-        Column("Verdict", lambda document: words.verdict(_flow(document))),
-        Column("Outcome", lambda document: _flow(document).outcome or UNKNOWN),
-    ),
-)
+_NO_LABELS = "flows have no labels, so this selector matches none: `antctl flows -l` selects by Pod labels"
 _TYPE = {"kind": FLOWS.kind, "apiVersion": FLOWS.api_version}
 
 
@@ -70,6 +51,8 @@ class FlowEndpoint(Endpoint):
 
     async def list(self, ctx: Context) -> web.StreamResponse:
         query = _query(ctx)
+        if _needs_labels(ctx):
+            return flow_list(ctx, [], 0, False, _NO_LABELS)
         with self._place(ctx):
             answer = await self._ask(query, await _is_redacted(ctx))
             if not query.top:
@@ -77,26 +60,15 @@ class FlowEndpoint(Endpoint):
             return await render.compressed(ctx, await asyncio.to_thread(self._listed, ctx, answer))
 
     def _listed(self, ctx: Context, answer: Answer) -> web.Response:
-        documents = (_document(ctx, *row) for row in answer.rows)
-        if problem := self._store.problem:
-            ctx.warnings.append(problem)
-        if ctx.form.transform:
-            return render.plain_list(ctx, FLOWS, [*documents], str(answer.newest))
-        whole = {
-            **_TYPE,
-            "kind": FLOWS.list_kind,
-            "metadata": {"resourceVersion": str(answer.newest)},
-            "more": answer.more,
-            "problem": problem,
-            "queryVersion": QUERY_VERSION,
-            "items": [msgspec.Raw(msgspec.json.encode(document)) for document in documents],
-        }
-        return render.respond(ctx, msgspec.json.encode(whole), JSON)
+        documents = [_document(ctx, *row) for row in answer.rows]
+        return flow_list(ctx, documents, answer.newest, answer.more, self._store.problem)
 
     async def watch(self, ctx: Context) -> web.StreamResponse:
         query = msgspec.structs.replace(_query(ctx), limit=STEP, since=0)
         if query.top:
             raise errors.bad_request("sums cannot be watched: leave top out")
+        if _needs_labels(ctx):
+            return await empty_watch(ctx, _NO_LABELS)
         options = read_options(FLOWS, ctx.query, ctx.info.namespace, watch=True)
         # The number of an empty store is 0, and what follows it is everything.
         after = min(options.version or 0, _END) if ctx.query.get("resourceVersion") else _END
@@ -164,9 +136,17 @@ async def _is_redacted(ctx: Context) -> bool:
     )
 
 
+def _needs_labels(ctx: Context) -> bool:
+    """Return whether the request has a label selector that excludes objects without labels."""
+    try:
+        return not labels.parse(ctx.query.get("labelSelector", "")).matches({})
+    except ValueError as error:
+        raise errors.bad_request(f"the label selector is invalid: {error}") from error
+
+
 def _query(ctx: Context) -> FlowQuery:
-    if ctx.info.name or ctx.query.get("fieldSelector") or ctx.query.get("labelSelector"):
-        raise errors.bad_request("flows are not selected by name, fields or labels: use `antctl flows`")
+    if ctx.info.name or ctx.query.get("fieldSelector"):
+        raise errors.bad_request("flows are not selected by name or fields: use `antctl flows`")
     try:
         return msgspec.convert({**ctx.query, "namespace": ctx.info.namespace}, FlowQuery, strict=False)
     except (msgspec.ValidationError, UnicodeError) as error:

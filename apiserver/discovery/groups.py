@@ -212,7 +212,7 @@ def _resource_entry(info: ResourceInfo) -> Object:
         "singularName": info.singular,
         "namespaced": info.namespaced,
         "kind": info.kind,
-        "verbs": sorted(info.verbs),
+        "verbs": sorted({*info.verbs} - {*info.unlisted_verbs}),
     }
     if info.short_names:
         entry["shortNames"] = list(info.short_names)
@@ -227,7 +227,7 @@ def _aggregated_resource(info: ResourceInfo) -> Object:
         "responseKind": {"group": "", "version": "", "kind": info.kind},
         "scope": "Namespaced" if info.namespaced else "Cluster",
         "singularResource": info.singular,
-        "verbs": sorted(info.verbs),
+        "verbs": sorted({*info.verbs} - {*info.unlisted_verbs}),
     }
     if info.short_names:
         entry["shortNames"] = list(info.short_names)
