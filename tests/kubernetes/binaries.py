@@ -27,6 +27,8 @@ MODULE = Path(__file__).parent / "go"
 BUILT = ("kube-apiserver", "kube-controller-manager", "kubectl")
 OF_NODES = ("kube-scheduler", "kubelet")  # what a cluster with nodes needs besides
 PROXY = ("kube-proxy",)  # for the guest of tests/kernel
+KUBEADM = ("kubeadm",)
+_PROGRAMS = BUILT + OF_NODES + PROXY + KUBEADM
 PACKAGES = ("kubernetes-server", "kubernetes-client")  # conda-forge's, with all of these
 GO_AT_LEAST = (1, 25)
 _GO_PLACES = (
@@ -53,7 +55,7 @@ def find(name: str) -> Path | None:
     assets = os.environ.get("KUBEBUILDER_ASSETS")
     places = [Path(assets)] if assets else []
     on_path = [Path(place) for place in os.environ.get("PATH", "").split(":") if place]
-    if name in BUILT + OF_NODES + PROXY:
+    if name in _PROGRAMS:
         places += [cache(), cache() / "packages" / "bin"]
         on_path = [place for place in on_path if _is_of_this_minor(place / name)]
     else:
@@ -65,9 +67,10 @@ def find(name: str) -> Path | None:
 def _is_of_this_minor(program: Path) -> bool:
     if not os.access(program, os.X_OK):
         return False
-    arguments = ["version", "--client"] if program.name == "kubectl" else ["--version"]
+    commands = {"kubectl": ["version", "--client"], "kubeadm": ["version", "--output=short"]}
+    arguments = commands.get(program.name, ["--version"])
     said = subprocess.run([program, *arguments], capture_output=True, text=True, check=False).stdout
-    return f" v{MINOR}." in said
+    return f" v{MINOR}." in f" {said}"
 
 
 def go() -> str | None:
@@ -99,7 +102,7 @@ def why_not(names: Sequence[str] = BUILT, tier: str = "kubernetes") -> str | Non
 def require(name: str) -> Path:
     """The binary, fetched or built first if need be. Raises Unavailable with a sentence."""
     found = find(name)
-    if found is None and name in BUILT + OF_NODES + PROXY:
+    if found is None and name in _PROGRAMS:
         provide(BUILT if name in BUILT else (name,))
         found = find(name)
     if found is None:
