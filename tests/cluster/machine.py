@@ -46,7 +46,7 @@ PLACES = (
     "/etc/cni", "/opt/cni", "/var/lib/kubelet", "/var/lib/containerd", "/var/lib/cni", "/var/log",
     "/var/lib/antrea", "/lib/modules",
 )  # fmt: skip
-GRACE = 10.0
+GRACE = 120.0  # seconds for the kernel to end the processes and remove the mounts
 
 
 class MachineError(Exception):

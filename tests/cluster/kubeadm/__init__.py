@@ -1,0 +1,1 @@
+"""A cluster that the real kubeadm creates, on Nodes that are Linux namespaces."""
