@@ -25,13 +25,6 @@ from tests.e2e.conntracksettings import (
 )
 from tests.e2e.hostdamage import test_what_somebody_takes_from_a_node_is_put_back
 from tests.e2e.servicelab import ServiceLab, conversations
-from tests.e2e.sharedips import (
-    test_a_service_follows_the_address_that_keepalived_moves,
-    test_an_address_on_an_interface_honors_traffic_policy_and_source_ranges,
-    test_an_address_on_an_interface_keeps_client_ips_and_reports_errors,
-    test_an_address_on_an_interface_uses_nat_in_place_of_dsr,
-    test_the_nodes_own_connections_outlive_the_arrival_of_an_address,
-)
 from tests.e2e.test_restarts import (
     PORT,
     kill_and_wait,
@@ -49,13 +42,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 REFUSED, UNREACHABLE, LOST = "refused", "unreachable", "timeout"
 __all__ = [
-    "test_a_service_follows_the_address_that_keepalived_moves",
-    "test_an_address_on_an_interface_honors_traffic_policy_and_source_ranges",
-    "test_an_address_on_an_interface_keeps_client_ips_and_reports_errors",
-    "test_an_address_on_an_interface_uses_nat_in_place_of_dsr",
     "test_half_closed_connections_are_tracked_for_an_hour",
     "test_restarted_agent_raises_conntrack_timeouts_and_lowers_none",
-    "test_the_nodes_own_connections_outlive_the_arrival_of_an_address",
     "test_userspace_conntrack_settings_are_only_raised_and_outlive_vswitchd",
     "test_what_somebody_takes_from_a_node_is_put_back",
 ]

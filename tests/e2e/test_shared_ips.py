@@ -17,10 +17,14 @@ from lab.addressing import OUTSIDE
 from lab.nodes.topology import SWITCHES
 from tests.e2e.servicelab import ServiceLab
 from tests.e2e.test_restarts import PORT
+from tests.e2e.test_services import lab, world
 from tests.support.patience import stretched
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
 from tests.support.waiting import eventually
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
+__all__ = ["lab", "world"]
 
 NODES = ("node-1", "node-2")
 CLIENTS = ("outside", *NODES, "client", "stranger")
@@ -197,3 +201,22 @@ async def test_the_nodes_own_connections_outlive_the_arrival_of_an_address(world
                 await asyncio.to_thread(talk)
                 await world.expect("node-1", ips, {"client"}, times=1)
             await asyncio.to_thread(talk)
+
+
+async def test_only_the_node_reaches_its_isolated_pod_through_an_address_on_its_interface(
+    world: ServiceLab,
+) -> None:
+    ips = ("172.31.0.155", "fd00:31::155")
+    isolation = {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "isolated"},
+        "spec": {"podSelector": {"matchLabels": {"app": "client"}}},
+    }
+    with _on_interface(world, ips):
+        async with world.service("isolated", app="client", externalIPs=list(ips)):
+            await world.expect("outside", ips, {"client"}, times=2)
+            async with world.given(isolation):
+                for who in ("outside", "node-2", "one"):
+                    await world.expect(who, ips, {LOST}, times=2)
+                await world.expect("node-1", ips, {"client"}, times=2)
