@@ -9,7 +9,7 @@ import pytest
 
 from tests.cluster import images
 from tests.cluster.cluster import Cluster, bare
-from tests.cluster.migration import plugins
+from tests.cluster.migration import mesh, plugins
 from tests.cluster.migration.antctl import (
     IMAGE,
     UNCHECKED,
@@ -65,7 +65,9 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def probes(cluster: Cluster) -> Probes:
-    return Probes(cluster)
+    started = Probes(cluster)
+    mesh.install(cluster)
+    return started
 
 
 def allow_evictions(cluster: Cluster) -> None:
@@ -74,6 +76,7 @@ def allow_evictions(cluster: Cluster) -> None:
 
 def host_state(cluster: Cluster) -> str:
     script = "ls /etc/cni/net.d /opt/cni/bin; ip -brief link; ip route; iptables-save; nft list tables"
+    script += "; grep -oh istio-cni /etc/cni/net.d/*.conflist || true"
     return "".join(node.machine.shell(script) for node in cluster.nodes)
 
 
@@ -120,6 +123,7 @@ def test_other_nodes_keep_their_connections_while_one_moves(
     with probes.recording() as recording:
         output = migrate(cluster, f"--nodes={node}")
     assert "They reached each other" in output
+    assert "are Ready again" in output
     assert stages(cluster)[node] == "moved"
     traffic = recording.of("pod", "service", "long")
     assert traffic.without(node).failures() == []
@@ -148,6 +152,8 @@ def test_last_node_completes_the_migration_and_removes_flannel(cluster: Cluster,
     state = host_state(cluster).lower()
     assert [name for name in ("flannel.1", "flannel-", "cni0", "/25", "migration") if name in state] == []
     assert "Migration" not in cluster.antctl("status", "--wait=2m").stdout
+    assert state.count("istio-cni") == 2 * len(NODES)  # the plugin, and its entry in Antrea's file
+    mesh.assert_called_once_for_each_pod(cluster, "role=app")
 
 
 def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Probes) -> None:
@@ -160,6 +166,7 @@ def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Pr
         migrate(cluster, "--rollback", "--yes", UNCHECKED)
     assert [each for each in recording if each.result.startswith("source=")] == []
     assert_only_flannel_is_left(cluster)
+    mesh.assert_called_once_for_each_pod(cluster, "role=app")
 
 
 def test_killed_migration_resumes_and_rolls_back(cluster: Cluster, probes: Probes) -> None:
