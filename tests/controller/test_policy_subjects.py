@@ -83,8 +83,8 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
         await plane.start_api()
         await plane.bootstrap()
         readiness = PolicyReadiness(lambda: False, lambda: True)
-        on_node = []
-        gate = OfflineGate(plane.kube, "kube-system", readiness, lambda: on_node)
+        on_node, has_state = [], False
+        gate = OfflineGate(plane.kube, "kube-system", readiness, lambda: on_node, lambda: has_state)
 
         async def waits(name, fresh=True):
             try:
@@ -101,7 +101,9 @@ async def test_the_gate_follows_what_the_controller_published(tmp_path):
             manifest = pod(name, "n1")
             manifest["metadata"] |= {"namespace": "default", "labels": {"app": name}}
             await plane.create(manifest)
-        assert await starts("web"), "a cluster starts from nothing"
+        assert "has sent this Node its policies yet" in await waits("web")
+        has_state = True
+        assert await starts("web"), "the controller is older, and has sent no policy"
 
         await plane.start_controller()
         policy = {

@@ -37,7 +37,8 @@ class _ConfigMap(msgspec.Struct, rename="camel"):
 class OfflineGate:
     """Decides whether a new Pod may start while no controller is reachable.
 
-    ``namespace`` is the controller's Namespace. ``policies`` returns this Node's policies.
+    ``namespace`` is the controller's Namespace. ``policies`` returns this Node's policies, and
+    ``has_state`` whether those are complete.
     """
 
     def __init__(
@@ -46,8 +47,10 @@ class OfflineGate:
         namespace: str,
         readiness: PolicyReadiness,
         policies: Callable[[], Iterable[Policy]] = tuple,
+        has_state: Callable[[], bool] = lambda: True,
     ) -> None:
         self._policies = policies
+        self._has_state = has_state
         self._client = client
         self._namespace = namespace
         self._readiness = readiness
@@ -102,10 +105,14 @@ class OfflineGate:
         try:
             body = await self._client.get(CONFIG_MAPS.path(policy_subjects.NAME, self._namespace))
         except ApiError as error:
-            # A new cluster has no ConfigMap. But it may also have been deleted, or the controller is older.
-            if error.status == 404 and (confirmed or not self._has_enforced_policy(namespace)):
-                return []
-            raise
+            if error.status != 404:
+                raise
+            # No controller has run yet, the ConfigMap has been deleted, or the controller is older.
+            if not confirmed and not self._has_state():
+                raise ValueError("no controller has sent this Node its policies yet") from error
+            if not confirmed and self._has_enforced_policy(namespace):
+                raise
+            return []
         value = msgspec.json.decode(body, type=_ConfigMap).binary_data.get(policy_subjects.KEY, "")
         return await asyncio.to_thread(policy_subjects.decode, value)
 

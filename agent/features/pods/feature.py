@@ -69,6 +69,7 @@ class Pods(Feature, CNIProvider):
                 agent.settings.namespace,
                 agent.policies.readiness,
                 agent.policies.cache.policies.values,
+                lambda: agent.policies.synced.is_set() or agent.policies.disk.has_state,
             )
         ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs, ForeignAddresses())
         self._ipam = ipam

@@ -132,8 +132,6 @@ def test_helm_installs_after_antctl_has_uninstalled(cluster: Cluster, reader: Re
     values = {"image": {"repository": REPOSITORY, "tag": TAG}, "ovs": {"datapathType": "netdev"}}
     (directory := cluster.directory / "helm").mkdir()
     cluster.gateway.shell(helm.script("Install", directory, cluster.kubeconfig, values))
-    # Helm does not wait, and Pods that start before a new installation's first controller have no policies.
-    cluster.kubectl("-n", "kube-system", "rollout", "status", "daemonset/antrea-agent", timeout=900)
     cluster.kubectl("delete", "pods", "-A", "--field-selector=spec.hostNetwork=false", timeout=900)
     check_network(cluster, reader)
 
