@@ -26,7 +26,7 @@ from antctl.kube.client import (
     containers,
     name_of,
 )
-from antctl.kube.pods import NodeCommand, is_unreachable
+from antctl.kube.pods import REBUILD, WRONG_ARCHITECTURE, NodeCommand, is_unreachable
 from apis import networkplugins
 from apis.antrea.migration import ClusterNetwork
 from client.resources import EGRESSES
@@ -266,6 +266,8 @@ def inspect_nodes(
             reports[node] = parse_report(output)
         except CommandError as error:
             results.errors[node] = str(error)
+    if foreign := [node for node, error in results.errors.items() if WRONG_ARCHITECTURE in error]:
+        raise CommandError(f"{image} cannot run on {abbreviate(foreign)}. Nothing was changed. {REBUILD}")
     if results.errors:
         raise NodeCheckFailed(
             f"the check failed on {abbreviate(list(results.errors))}: {next(iter(results.errors.values()))}. "

@@ -13,6 +13,10 @@ from runtime.interrupts import ending_in_order
 
 RUN_LABEL = "antrea.io/node-command"
 IMAGE_ERRORS = ("ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+WRONG_ARCHITECTURE = "exec format error"
+REBUILD = (
+    "The image is built for another architecture. Rebuild it (docs/get-started/install.md#build-the-image)."
+)
 _FAST_POLL, _FEW_NODES = 0.3, 10  # seconds between polls, up to this many Nodes
 _KILLED = 137  # the exit status after SIGKILL
 # Our programs print "NAME: error", which log records of their shutdown may follow.
@@ -38,6 +42,8 @@ def diagnose(pod: Object) -> tuple[str, str]:
             remedy = "Check the image's name, and push it to a registry that the Nodes can read."
             return f"the image {container['image']} cannot be pulled", remedy
         error = _last_error(container)
+        if WRONG_ARCHITECTURE in error:
+            return f"the container {name} cannot start: {error}", REBUILD
         if reason == "CrashLoopBackOff" or "terminated" in state:
             return f"the container {name} has stopped{error and ': '}{error}", logs
         if error:

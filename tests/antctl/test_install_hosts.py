@@ -227,3 +227,10 @@ def test_status_does_not_blame_the_last_log_line_of_a_killed_agent() -> None:
     status = {"containerStatuses": [{"name": "antrea-agent", "state": state}]}
     reason, _ = diagnose({"metadata": {"name": "a", "namespace": "b"}, "status": status})
     assert reason.endswith("has stopped: it received SIGKILL")
+
+
+def test_image_of_another_architecture_is_named_with_its_remedy() -> None:
+    ended = {"exitCode": 255, "message": "exec /usr/local/bin/install_cni: exec format error\n"}
+    status = {"initContainerStatuses": [{"name": "install-cni", "state": {"terminated": ended}}]}
+    _, remedy = diagnose({"metadata": {"name": "a", "namespace": "b"}, "status": status})
+    assert "built for another architecture" in remedy
