@@ -70,6 +70,8 @@ class Chaining:
                 f"{self._directory} has no configuration of another plugin, which networkPolicyOnly needs. "
                 "Install one, or choose another trafficEncapMode"
             )
+        if not primary.is_file():  # reading a named pipe would block
+            return f"{primary} cannot be used: it is no regular file"
         try:
             wanted = json.dumps(chain(json.loads(primary.read_bytes())), indent=2).encode() + b"\n"
         except (ValueError, RecursionError) as error:

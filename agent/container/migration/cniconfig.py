@@ -36,7 +36,7 @@ def refuse_new_pods(host: Path, plugins: Path = Path("/usr/lib/cni")) -> None:
             document = json.loads(userfiles.read(current))
             network |= document if "plugins" in document else {**document, "plugins": [document]}
             network["plugins"] = list(network["plugins"])
-        except (ValueError, TypeError, userfiles.UserFileError) as error:
+        except (ValueError, TypeError, RecursionError, userfiles.UserFileError) as error:
             raise ValueError(f"{current.name} is not a valid CNI configuration ({error})") from error
     for directory in bin_directories(host):
         hostplugins.install(["portmap"], plugins, directory, {}, "")
@@ -115,9 +115,9 @@ def previous_bridges(host: Path, directory: str = CONFIGURATIONS) -> set[str]:
     names = [name for name, _ in configurations(host, directory) if name != OVERRIDE]
     bridges = set()
     for name in names:
-        with suppress(OSError, LookupError, ValueError, TypeError, AttributeError, userfiles.UserFileError):
-            document = json.loads(userfiles.read(resolve_in_root(host, f"{directory}/{name}")))
-            for plugin in document.get("plugins", [document]):
+        with suppress(OSError, AttributeError):
+            network = confdir.read(resolve_in_root(host, f"{directory}/{name}"))
+            for plugin in network["plugins"] if network else ():
                 if plugin["type"] == "flannel":
                     bridges.add(str(plugin.get("delegate", {}).get("bridge") or DEFAULT_BRIDGE))
                 elif plugin["type"] == "bridge" and name == names[0]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 from typing import Any
 
 Network = dict[str, Any]  # a configuration in the list format, in which every entry has a type
@@ -17,6 +18,7 @@ Entry = dict[str, Any]
 PLUGIN = "antrea"
 MESHES = ("istio-cni", "linkerd-cni", "kuma-cni", "consul-cni")  # add-ons that work with any Pod network
 _DIGESTS = "antrea.io/source-add-ons"  # runtimes ignore unknown keys, and installers keep them
+_MAX_DEPTH = 64
 _STANDARD_PLUGINS = ("bandwidth", "firewall", "loopback", "portmap", "sbr", "tuning", "vrf")
 _NETWORK_PLUGINS = (PLUGIN, "aws-cni", "azure-", "calico", "cilium", "egress-", "flannel", "kube-ovn")
 
@@ -25,6 +27,7 @@ def as_network(document: Any) -> Network:
     """Return a conflist or a single plugin's configuration in the list format. Raises ValueError."""
     if not isinstance(document, dict):
         raise ValueError("it is no JSON object")
+    _check_values(document, _MAX_DEPTH)
     if "plugins" not in document:
         common = {key: document[key] for key in ("cniVersion", "name") if key in document}
         document = common | {"plugins": [{key: document[key] for key in document if key not in common}]}
@@ -32,6 +35,17 @@ def as_network(document: Any) -> Network:
     if not (isinstance(plugins, list) and plugins and all(map(_has_type, plugins))):
         raise ValueError("it has something else than plugins with a type")
     return dict(document)
+
+
+def _check_values(value: Any, depth: int) -> None:
+    """Reject what Python's parser accepts, but would spoil the file to which an entry is copied."""
+    if depth < 0:
+        raise ValueError("it is nested too deeply")
+    if isinstance(value, float) and not math.isfinite(value):
+        raise ValueError(f"it has the number {value}")
+    if isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            _check_values(each, depth - 1)
 
 
 def _has_type(entry: Any) -> bool:

@@ -8,6 +8,7 @@ Functions raise OSError.
 from __future__ import annotations
 
 import json
+import os
 import stat
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -23,7 +24,8 @@ IsInstalled = Callable[[str], bool]  # takes the name of a plugin
 
 
 def installed_on(host: Path) -> IsInstalled:
-    return lambda plugin: any((directory / plugin).is_file() for directory in bin_directories(host))
+    """A link counts as a plugin, because its target may be outside the directories that are mounted."""
+    return lambda plugin: any(os.path.lexists(directory / plugin) for directory in bin_directories(host))
 
 
 def parse(text: str | bytes) -> Network | None:
@@ -43,7 +45,7 @@ def read(path: Path) -> Network | None:
 
 def paths(directory: Path) -> list[Path]:
     """Return the configuration files, in the order in which runtimes read them."""
-    return sorted(path for path in directory.glob("*") if path.suffix in SUFFIXES)
+    return sorted(path for path in directory.glob("*") if path.suffix in SUFFIXES and not path.is_dir())
 
 
 def networks(directory: Path) -> dict[Path, Network]:
@@ -59,7 +61,7 @@ def write(path: Path, content: bytes, mode: int, current: Network | None = None)
     if merged != source:
         content = _encode(merged)
     with suppress(FileNotFoundError):
-        before = path.read_bytes()
+        before = path.read_bytes() if path.is_file() else b""  # reading a named pipe would block
         # An unchanged file needs no free space, and wakes no installer. Runtimes reject a byte order mark.
         if before == content or (present and merged is present and before.lstrip().startswith(b"{")):
             if stat.S_IMODE(path.stat().st_mode) != mode:
@@ -89,8 +91,11 @@ def carry(entries: Iterable[Entry], path: Path, is_installed: IsInstalled, overw
     plugins += [entry for name, entry in new.items() if name not in addons.types(network)]
     if (plugins := [entry for entry in plugins if entry not in stale]) != network["plugins"]:
         target = path.with_suffix(".conflist") if path.suffix in SUFFIXES else path  # others have one plugin
+        network |= {"plugins": plugins}
+        if target != path and os.path.lexists(target) and read(target) != network:
+            target = path.with_name(f"{path.name}.conflist")  # the usual name belongs to another file
         mode = stat.S_IMODE(path.stat().st_mode) if path.exists() else 0o600
-        replace_file(target, _encode(network | {"plugins": plugins}), mode)
+        replace_file(target, _encode(network), mode)
         if target != path:
             path.unlink()
 
@@ -102,6 +107,7 @@ def prune(path: Path, is_installed: IsInstalled) -> None:
 
 def publish(path: Path, content: bytes, mode: int, is_installed: IsInstalled) -> None:
     """Write Antrea's file, with its add-ons from before a withdrawal, and the meshes that it displaces."""
+    is_installed = _or_listed(path, is_installed)
     _restore_link(path, is_installed)
     if read(path) is None:
         displaced = next(
@@ -117,7 +123,8 @@ def withdraw(path: Path, is_installed: IsInstalled) -> bool:
     """Hide Antrea's file from the runtimes until ``publish``. Return whether it existed."""
     existed = path.exists()
     with suppress(OSError):  # a full disk must not keep the Node ready
-        _restore_link(path, is_installed)
+        _restore_link(path, _or_listed(path, is_installed))
+    with suppress(OSError):
         if (network := read(path)) and network != addons.without_add_ons(network):
             path.replace(_withdrawn(path))
     path.unlink(missing_ok=True)
@@ -139,8 +146,16 @@ def remove(path: Path, is_installed: IsInstalled) -> None:
             if each.exists() and each.name != OVERRIDE and not addons.is_multus(found)
         )
         if heir := next(heirs, None):
-            with suppress(OSError):  # a full disk must not stop an uninstallation
+            try:
                 carry(addons.appended(network), heir, is_installed, overwrite=True)
+            except OSError:  # a full disk must not stop an uninstallation, and the deletion may make room
+                _delete(path)
+                with suppress(OSError):
+                    carry(addons.appended(network), heir, is_installed, overwrite=True)
+    _delete(path)
+
+
+def _delete(path: Path) -> None:
     path.unlink(missing_ok=True)
     _withdrawn(path).unlink(missing_ok=True)
 
@@ -161,6 +176,14 @@ def _restore_link(path: Path, is_installed: IsInstalled) -> None:
     override = path.with_name(OVERRIDE)
     if not override.is_symlink() and (network := read(override)) and not addons.refuses_pods(network):
         link_override(path.parent, is_installed)
+
+
+def _or_listed(path: Path, is_installed: IsInstalled) -> IsInstalled:
+    """If not even Antrea's plugin is found, the directories are unknown, so the listed entries stay."""
+    if is_installed(PLUGIN):
+        return is_installed
+    own = map(read, (path, _withdrawn(path), path.with_name(OVERRIDE)))
+    return {name for network in own if network for name in addons.types(network)}.__contains__
 
 
 def _withdrawn(path: Path) -> Path:

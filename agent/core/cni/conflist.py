@@ -34,7 +34,7 @@ async def publish_while_well(
 ) -> None:
     """Keep the file published while ``problem`` reports no outage. Runs forever; raises OSError.
 
-    Other programs' entries stay, also after a withdrawal, while ``is_installed`` confirms their plugins.
+    Other programs' entries stay, also after a withdrawal, unless their plugins are known to be missing.
     """
     current = False
     for number in itertools.count(1):
