@@ -15,6 +15,7 @@ from agent.host.containerruntime import ContainerRuntime
 _READY, _RUNNING, _NODE_NETWORK = 0, 1, 2  # values of three CRI enumerations
 _GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
 _DEFAULT_GRACE = 30  # seconds, as in Kubernetes
+_MAX_GRACE = 2_000_000  # seconds; Kubernetes has no limit, but the timeout of a socket has
 _ROUNDS = 5
 _SETTLE = 1.0  # seconds for the runtime to load a changed CNI configuration, and to finish a sandbox
 
@@ -74,6 +75,6 @@ def _stop(runtime: ContainerRuntime, sandbox: Sandbox) -> None:
 def _stop_container(runtime: ContainerRuntime, container: cri.ListContainersResponse.Container) -> None:
     if container.state == _RUNNING:
         text = container.annotations.get(_GRACE_PERIOD, "")
-        grace = int(text) if text.isdecimal() else _DEFAULT_GRACE
+        grace = min(int(text), _MAX_GRACE) if text.isdecimal() else _DEFAULT_GRACE
         request = cri.StopContainerRequest(container_id=container.id, timeout=grace)
         runtime.call("StopContainer", request.SerializeToString(), grace)

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import threading
 
+import pytest
+
 from agent.container.migration import sandboxes
 from agent.host import cri_pb2 as cri
+from agent.host.containerruntime import ContainerRuntime
 
 PODS, CONTAINERS = 70, 9
 
@@ -41,3 +44,10 @@ def test_containers_get_their_grace_periods_concurrently(monkeypatch) -> None:
     runtime = SlowRuntime()
     sandboxes.stop(runtime, lambda _: True)
     assert (runtime.running, runtime.timeouts) == (set(), {(3600, 3600)})
+
+
+def test_longest_grace_period_fits_the_timeout_of_a_socket(tmp_path) -> None:
+    annotations = {"io.kubernetes.pod.terminationGracePeriod": str(2**63 - 1)}
+    container = cri.ListContainersResponse.Container(state=1, annotations=annotations)
+    with pytest.raises(OSError, match="No such file"):  # not OverflowError
+        sandboxes._stop_container(ContainerRuntime("containerd", "/socket", tmp_path), container)
