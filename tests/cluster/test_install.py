@@ -98,17 +98,10 @@ def test_upgrade_under_default_deny_succeeds_and_says_what_it_did_not_check(clus
 
 def test_upgrade_skips_the_checks_of_a_node_at_its_pod_limit(cluster: Cluster) -> None:
     limit = int(cluster.kubectl("get", "node/node-2", "-o", "jsonpath={.status.allocatable.pods}"))
-    running = (
-        "get",
-        "pods",
-        "-A",
-        "-o",
-        "name",
-        "--field-selector=spec.nodeName=node-2,status.phase=Running",
-    )
-    count = limit - len(cluster.kubectl(*running).split())
+    running = "--field-selector=spec.nodeName=node-2,status.phase=Running"
+    count = limit - len(cluster.kubectl("get", "pods", "-A", "-o", "name", running).split())
     with applied(cluster, "---".join(map(WAITING_POD.format, range(count)))):
-        done = cluster.antctl("install", "--set=agent.clientConnection.burst=99")
+        done = cluster.antctl("install", "--set=auditLogging.maxAge=27")
         phases = cluster.kubectl(
             "get", "pods", "-l", "role=waiting", "-o", "jsonpath={.items[*].status.phase}"
         )
