@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from ipaddress import ip_network
 
 from antctl.install.settings import Settings
 from antctl.kube.client import Kube, Object, abbreviate, annotation, containers, name_of
@@ -32,36 +33,38 @@ class Features:
     def describe(self, plan: Plan, settings: Settings) -> None:
         plugin = self._plugin
         self._describe_unknown(plan)
-        if evidence := self._find(plugin.encryption):
-            if settings.encryption == "none":
+        with plan.checking(f"whether {plugin.name} encrypts traffic"):
+            self._describe_encryption(plan, settings)
+        with plan.checking(f"{plugin.name}'s BGP sessions"):
+            if evidence := self._find(plugin.bgp):
                 plan.losses.append(
-                    f"{plugin.name} encrypts traffic between Nodes ({evidence}), and that ends. To keep "
-                    "traffic encrypted, add --set trafficEncryptionMode=wireGuard."
+                    f"{plugin.name}'s BGP sessions end ({evidence}), so your routers lose their routes to "
+                    "Pods and Services. Replace them with a BGPPolicy (docs/tasks/bgp.md)."
                 )
-            else:
-                plan.notes.append(f"Traffic between Nodes stays encrypted, with {settings.encryption}.")
-        if evidence := self._find(plugin.bgp):
-            plan.losses.append(
-                f"{plugin.name}'s BGP sessions end ({evidence}), so your routers lose their routes to Pods "
-                "and Services. Replace them with a BGPPolicy (docs/tasks/bgp.md)."
-            )
         for feature, signs in plugin.features.items():
-            if evidence := self._find(signs):
-                plan.losses.append(f"This feature of {plugin.name} ends: {feature} ({evidence}).")
-        policies.describe_foreign(self._kube, plan, plugin)
+            with plan.checking(f"{plugin.name}'s {feature}"):
+                if evidence := self._find(signs):
+                    plan.losses.append(f"This feature of {plugin.name} ends: {feature} ({evidence}).")
+        with plan.checking(f"{plugin.name}'s own policies"):
+            policies.describe_foreign(self._kube, plan, plugin)
         if plugin.enforces_network_policies is not False:
-            self._describe_gated_policies(plan, settings)
-        if remedy := self.ebpf_remedy():
-            plan.losses.append(remedy)
+            with plan.checking("the policies of policy.networking.k8s.io"):
+                self._describe_gated_policies(plan, settings)
+        with plan.checking(f"whether {plugin.name} leaves eBPF programs"):
+            if remedy := self.ebpf_remedy():
+                plan.losses.append(remedy)
+        self._describe_pools(plan)
 
     def describe_rollback(self, plan: Plan, settings: Settings) -> None:
-        if settings.encryption != "none" and not self._find(self._plugin.encryption):
-            plan.losses.append(
-                "antrea-py encrypts traffic between Nodes, and antctl finds no sign that "
-                f"{self._plugin.name} will."
-            )
-        if names := list(map(name_of, self._kube.items(resources.BGP_POLICIES.path()))):
-            plan.losses.append(f"The sessions of these BGPPolicies end: {abbreviate(names)}.")
+        with plan.checking(f"whether {self._plugin.name} will encrypt traffic"):
+            if settings.encryption != "none" and not self._find(self._plugin.encryption):
+                plan.losses.append(
+                    "antrea-py encrypts traffic between Nodes, and antctl finds no sign that "
+                    f"{self._plugin.name} will."
+                )
+        with plan.checking("which BGPPolicies end"):
+            if names := list(map(name_of, self._kube.items(resources.BGP_POLICIES.path()))):
+                plan.losses.append(f"The sessions of these BGPPolicies end: {abbreviate(names)}.")
 
     def ebpf_remedy(self) -> str:
         """Describe the eBPF programs that the plugin leaves, or return an empty string."""
@@ -72,6 +75,27 @@ class Features:
             f"antctl does not detach {self._plugin.name}'s eBPF programs, which send DNS and other Services "
             f"to outdated endpoints. {self._plugin.ebpf_remedy}"
         )
+
+    def _describe_encryption(self, plan: Plan, settings: Settings) -> None:
+        if not (evidence := self._find(self._plugin.encryption)):
+            return
+        if settings.encryption == "none":
+            plan.losses.append(
+                f"{self._plugin.name} encrypts traffic between Nodes ({evidence}), and that ends. To keep "
+                "traffic encrypted, add --set trafficEncryptionMode=wireGuard."
+            )
+        else:
+            plan.notes.append(f"Traffic between Nodes stays encrypted, with {settings.encryption}.")
+
+    def _describe_pools(self, plan: Plan) -> None:
+        """A cut-over needs the pools' ranges when the plugin and all Pods have stopped, which is too late."""
+        for pool in objects.of_crd(self._kube, self._plugin.pools) if self._plugin.pools else ():
+            try:
+                ip_network(str(pool.get("spec", {}).get("cidr")), strict=False)
+            except ValueError:
+                plan.obstacles.append(
+                    f"The {pool['kind']} {name_of(pool)} has no valid spec.cidr. Correct it, or delete it."
+                )
 
     def _describe_unknown(self, plan: Plan) -> None:
         plugin = self._plugin

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from antctl.errors import ServerFailure
 from antctl.kube.client import Object, abbreviate
 from antctl.migrate.drain import grace_period
 from antctl.migrate.objects import qualified
@@ -26,6 +28,17 @@ class Plan:
     notes: list[str] = field(default_factory=list)
     losses: list[str] = field(default_factory=list)  # the user must confirm these
     obstacles: list[str] = field(default_factory=list)  # the user must remove these
+
+    @contextmanager
+    def checking(self, subject: str) -> Iterator[None]:
+        """Ask for confirmation if the block cannot read its objects, so that a rollback stays possible.
+
+        A conversion webhook, for example, is down while the Pod network is.
+        """
+        try:
+            yield
+        except ServerFailure as error:
+            self.losses.append(f"antctl cannot check {subject}: {str(error).rstrip('.')}.")
 
     def add_checked_step(self, actions: str) -> None:
         self.steps.append(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Annotated
 
 import msgspec
 
@@ -20,7 +21,7 @@ from antctl.migrate.objects import qualified
 ANNOTATION = "node.antrea.io/migration-ready-pods"
 _MAX_NAMESPACE_LISTS = 10  # for more Namespaces, one list of all Pods is cheaper
 
-Tolerances = dict[str, int]
+Tolerances = dict[Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9-]+/")], int]
 """How many Pods of each workload were not Ready. A key is NAMESPACE/UID, with a shortened UID."""
 
 
@@ -67,8 +68,10 @@ def require(kube: Kube, nodes: Sequence[Object], timeout: float, progress: Progr
 def _read(node: Object, progress: Progress) -> Tolerances:
     try:
         return msgspec.json.decode(annotation(node, ANNOTATION), type=Tolerances)
-    except msgspec.DecodeError:  # an earlier antctl began the move
-        progress(f"Not checked: the readiness of {name_of(node)}'s Pods, because it lacks {ANNOTATION}.")
+    except msgspec.DecodeError:  # an earlier antctl began the move, or someone has edited the value
+        progress(
+            f"Not checked: the readiness of {name_of(node)}'s Pods, because it has no valid {ANNOTATION}."
+        )
         return {}
 
 

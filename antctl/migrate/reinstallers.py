@@ -29,8 +29,9 @@ def describe(kube: Kube, saved: Iterable[Object], plan: Plan, has_operator: bool
     workloads = [obj for obj in saved if obj.get("kind") in ("DaemonSet", "Deployment")]
     managed = defaultdict(list)
     for workload in workloads:
-        for program in _programs(kube, workload, has_operator):
-            managed[program].append(objects.qualified(workload))
+        with plan.checking(f"what manages {objects.qualified(workload)}"):
+            for program in _programs(kube, workload, has_operator):
+                managed[program].append(objects.qualified(workload))
     for program, names in managed.items():
         plan.losses.append(
             f"{program[0].upper()}{program[1:]} manages {abbreviate(names)}, and would undo the migration. "
@@ -48,7 +49,7 @@ def _programs(kube: Kube, workload: Object, has_operator: bool) -> Iterator[str]
     metadata = workload["metadata"]
     labels, managers = (
         metadata.get("labels", {}),
-        [each["manager"] for each in metadata.get("managedFields", ())],
+        [each.get("manager", "") for each in metadata.get("managedFields", ())],
     )
     marks = [*labels, *metadata.get("annotations", {}), *managers]
     release = existing.helm_release(workload)

@@ -11,6 +11,7 @@ from antctl.status.migration import Phase, Record
 from apis import networkplugins
 from apis.networkplugins import FLANNEL_BACKEND
 from client.resources import CUSTOM_RESOURCE_DEFINITIONS, NETWORK_POLICIES
+from lab.ports import reserve
 from runtime.version import VERSION
 from tests.kubernetes.cluster import Cluster
 from tests.kubernetes.migration import FLANNEL, add_daemon_set, add_node, section, simulate_kubelets
@@ -250,6 +251,40 @@ def test_rollback_names_the_end_of_encryption(kube: Kube, losses) -> None:
     data = {"antrea-agent.conf": "trafficEncryptionMode: wireGuard"}
     kube.create(f"{CORE}/configmaps", {"metadata": {"name": "antrea-config"}, "data": data})
     assert "no sign that Flannel will" in losses("--rollback")
+
+
+def test_dead_conversion_webhook_is_named_and_does_not_stop_a_rollback(kube: Kube, losses) -> None:
+    add_daemon_set(kube, "calico-node")
+    add_resource(kube, crd := "felixconfigurations.crd.projectcalico.org", "FelixConfiguration", {})
+    [old] = kube.get(path := CUSTOM_RESOURCE_DEFINITIONS.path(crd))["spec"]["versions"]
+    webhook = {"conversionReviewVersions": ["v1"], "clientConfig": {"url": f"https://127.0.0.1:{reserve()}"}}
+    versions = [old | {"storage": False}, old | {"name": "v2"}]
+    kube.patch(
+        path, {"spec": {"versions": versions, "conversion": {"strategy": "Webhook", "webhook": webhook}}}
+    )
+    wait_until(lambda: "cannot check whether Calico encrypts traffic: " in losses())
+    add_daemon_set(kube, "antrea-agent")
+    Record(method="cut-over", plugin="Calico", installed=True, phase=Phase.COMPLETE).create(kube)
+    data = {"antrea-agent.conf": "trafficEncryptionMode: wireGuard"}
+    kube.create(f"{CORE}/configmaps", {"metadata": {"name": "antrea-config"}, "data": data})
+    assert "cannot check whether Calico will encrypt traffic: " in losses("--rollback")
+
+
+def test_pool_without_a_range_stops_the_plan(kube: Kube, plan) -> None:
+    add_daemon_set(kube, "calico-node")
+    add_resource(kube, "ippools.crd.projectcalico.org", "IPPool", {})
+    for cidr in (None, "10.0.0.0/33", 7):
+        kube.patch(pool := "/apis/crd.projectcalico.org/v1/ippools/one", {"spec": {"cidr": cidr}})
+        assert "IPPool one has no valid spec.cidr" in section(plan(fails=True), "Must be resolved first")
+    kube.patch(pool, {"spec": {"cidr": "10.0.0.1/16"}})
+    assert "IPPool" not in plan()
+
+
+def test_field_manager_needs_no_name(kube: Kube, losses) -> None:
+    add_daemon_set(kube, "calico-node")
+    entries = kube.get(path := f"{DAEMON_SETS}/calico-node")["metadata"]["managedFields"]
+    kube.patch(path, {"metadata": {"managedFields": [entries[0] | {"manager": ""}]}})
+    assert "manages" not in losses()
 
 
 def test_plan_names_skipped_hooks_long_grace_periods_and_full_nodes(kube: Kube, plan) -> None:

@@ -89,7 +89,7 @@ def test_replacement_of_an_evicted_pod_must_become_ready(kube: Kube) -> None:
     assert check(kube) == "The Pods that were Ready are Ready again."
 
 
-@pytest.mark.parametrize("value", [None, "[", '{"a": "b"}'])
+@pytest.mark.parametrize("value", [None, "[", '{"a/b": "c"}', '{"a b/c": 0}', '{"é/c": 0}', '{"": 0}'])
 def test_node_without_a_usable_list_is_reported_as_not_checked(kube: Kube, value) -> None:
     kube.patch("/api/v1/nodes/a", {"metadata": {"annotations": {readiness.ANNOTATION: value}}})
     assert check(kube).startswith("Not checked: the readiness of a's Pods")
