@@ -24,6 +24,9 @@ from apiserver.responses import render
 
 NO_STORE = "flow-aggregator keeps no flows: that needs flowStore.enable and the mode Aggregate"
 _POLL_SECONDS = 15.0  # between checks that a watch still has its client
+# Each watch holds one of kube-apiserver's connections, and discovery fails when none is left.
+MAX_EMPTY_WATCHES = 64  # one user gets half of them
+_watchers: list[str] = []  # the user of each empty watch
 _FILTERS = frozenset(FlowQuery.__struct_fields__) - {"limit"}
 
 
@@ -71,13 +74,19 @@ def flow_list(ctx: Context, documents: list[Object], version: int, more: bool, p
 async def empty_watch(ctx: Context, warning: str) -> web.StreamResponse:
     """Keep a watch open without events, until its timeout or until the client leaves."""
     timeout = read_options(FLOWS, ctx.query, ctx.info.namespace, watch=True).timeout
+    if len(_watchers) >= MAX_EMPTY_WATCHES or _watchers.count(ctx.user.name) >= MAX_EMPTY_WATCHES // 2:
+        raise errors.too_many_requests()
     ctx.warnings.append(warning)
     response = web.StreamResponse(headers=render.respond(ctx, b"", JSON).headers)
-    with suppress(TimeoutError, ConnectionError):
-        await response.prepare(ctx.http)
-        async with asyncio.timeout(timeout):
-            while ctx.http.transport is not None:
-                await asyncio.sleep(_POLL_SECONDS)
+    _watchers.append(ctx.user.name)
+    try:
+        with suppress(TimeoutError, ConnectionError):
+            await response.prepare(ctx.http)
+            async with asyncio.timeout(timeout):
+                while ctx.http.transport is not None:
+                    await asyncio.sleep(_POLL_SECONDS)
+    finally:
+        _watchers.remove(ctx.user.name)
     return response
 
 

@@ -18,6 +18,7 @@ import pytest
 import yaml
 
 from aggregator.certificates import CA_CONFIG_MAP, CLIENT_SECRET, NAME
+from aggregator.store.resource import MAX_EMPTY_WATCHES
 from antctl.health import components
 from antctl.kube.client import Kube
 from client import kubeconfig
@@ -175,6 +176,31 @@ async def test_a_cache_of_all_resources_synchronizes_without_flows(
         assert len(await synchronize(argo, FLOWS)) == int(store)
         assert len(await synchronize(argo, FLOWS, labelSelector="!app")) == int(store)
         assert await synchronize(argo, FLOWS, labelSelector="app") == []
+
+
+async def test_idle_watches_cannot_use_up_the_connections(plane: ControlPlane, cluster: Cluster) -> None:
+    endpoint = await kubeconfig.load(str(cluster.kubeconfig))
+    async with aggregator(plane, cluster, store=False), RestClient(endpoint, ARGO_CD) as argo:
+        opened = []
+
+        async def follow() -> None:
+            stream = watch(argo, FLOWS, {"watch": "true"}, on_open=lambda: opened.append(True))
+            async with aclosing(stream) as batches:
+                await anext(batches)
+
+        watches = [asyncio.create_task(follow()) for _ in range(MAX_EMPTY_WATCHES // 2)]
+        await eventually(lambda: len(opened), equals=len(watches))
+        with pytest.raises(API_ERRORS, match=r"(?i)too many requests"):
+            await follow()
+        assert json.loads(await argo.get(FLOWS))["items"] == []
+        for each in watches:
+            assert each.cancel()
+        await asyncio.wait(watches)
+
+        async def is_admitted() -> bool:
+            return await argo.get(FLOWS, {"watch": "true", "timeoutSeconds": "1"}) == b""
+
+        await eventually(is_admitted, ignoring=API_ERRORS)
 
 
 def antctl_commands(cluster: Cluster, directory: Path) -> list[list[str]]:
