@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from antctl.errors import Conflict
+from antctl.errors import Conflict, ServerFailure
 from antctl.kube.client import Kube, Object, name_of, path_of
 from apis.antrea.tiers import BUILT_IN
 from client.resources import CUSTOM_RESOURCE_DEFINITIONS
@@ -49,9 +49,12 @@ def qualified(obj: Object) -> str:
 
 
 def instances(kube: Kube, crd: Object) -> list[Object]:
-    """Return a CRD's objects, except for the built-in Tiers."""
+    """Return a CRD's objects, except for the built-in Tiers. Raises ServerFailure if they are not served."""
     spec = crd["spec"]
-    found = kube.items(f"/apis/{spec['group']}/{_stored_version(crd)['name']}/{spec['names']['plural']}")
+    if not (served := [each for each in spec["versions"] if each["served"]]):
+        raise ServerFailure(f"the CRD {name_of(crd)} serves no version")
+    version = max(served, key=lambda each: each["storage"])["name"]  # the stored one needs no conversion
+    found = kube.items(f"/apis/{spec['group']}/{version}/{spec['names']['plural']}")
     return [each for each in found if name_of(crd) != "tiers.crd.antrea.io" or name_of(each) not in BUILT_IN]
 
 

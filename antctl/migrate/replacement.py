@@ -71,7 +71,8 @@ class Replacement(Method):
             "Antrea's own policies stop being enforced. If any exist, they and the CRDs are kept."
         )
         if nodes:
-            policies.describe_abandoned(self.kube, plan, self.plugin)
+            with plan.checking("which policies stop being enforced"):
+                policies.describe_abandoned(self.kube, plan, self.plugin)
             self.features.describe_rollback(plan, self.commands.settings())
         if missing := [path for path in self.record.needed if not self.kube.get(path)]:
             names = ", ".join("/".join(path.split("/")[-2:]) for path in missing)

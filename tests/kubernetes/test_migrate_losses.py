@@ -270,6 +270,17 @@ def test_dead_conversion_webhook_is_named_and_does_not_stop_a_rollback(kube: Kub
     assert "cannot check whether Calico will encrypt traffic: " in losses("--rollback")
 
 
+def test_objects_whose_stored_version_is_not_served_are_not_overlooked(kube: Kube, losses) -> None:
+    add_daemon_set(kube, "calico-node")
+    add_resource(kube, crd := "bgppeers.crd.projectcalico.org", "BGPPeer", {})
+    [old] = kube.get(path := CUSTOM_RESOURCE_DEFINITIONS.path(crd))["spec"]["versions"]
+    hidden = old | {"served": False}
+    kube.patch(path, {"spec": {"versions": [hidden]}})
+    assert "cannot check Calico's BGP sessions" in losses()
+    kube.patch(path, {"spec": {"versions": [hidden, old | {"name": "v2", "storage": False}]}})
+    wait_until(lambda: "(BGPPeer one)" in losses())
+
+
 def test_pool_without_a_range_stops_the_plan(kube: Kube, plan) -> None:
     add_daemon_set(kube, "calico-node")
     add_resource(kube, "ippools.crd.projectcalico.org", "IPPool", {})
