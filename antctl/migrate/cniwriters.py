@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from antctl.kube.client import AGENT, Kube, Object, abbreviate, name_of, path_of
-from antctl.migrate import daemonsets, objects
+from antctl.migrate import objects
 from antctl.migrate.plan import Plan
 from antctl.status.migration import Record
 
-_ISTIO = "istio-cni-node"  # it maintains only the file that was first when it started
+_MESH_INSTALLERS = ("istio-cni-node", "linkerd-cni")
 
 
 def describe(kube: Kube, record: Record, plan: Plan) -> None:
@@ -20,32 +18,21 @@ def describe(kube: Kube, record: Record, plan: Plan) -> None:
             "Remove it first, and install it again afterwards."
         )
         return
-    if istio := [objects.qualified(each) for each in writers if name_of(each) == _ISTIO]:
+    if installers := mesh_installers(kube):
         plan.notes.append(
-            f"New Pods keep Istio's CNI plugin. antctl restarts its installer ({abbreviate(istio)}), so that "
-            "it maintains the new configuration."
+            f"Pods keep their service mesh's CNI plugin. antctl restarts its installer "
+            f"({abbreviate(installers)}) without a grace period, in which it would uninstall that plugin."
         )
-    if others := [objects.qualified(each) for each in writers if name_of(each) != _ISTIO]:
+    if others := [objects.qualified(each) for each in writers if name_of(each) not in _MESH_INSTALLERS]:
         plan.notes.append(
             f"These DaemonSets can write CNI configurations, and keep running: {', '.join(others)}. "
             "If one is the plugin, name it with --daemon-set."
         )
 
 
-def restart_istio(kube: Kube, nodes: Sequence[str], timeout: float, pods_have_restarted: bool = True) -> None:
-    """Restart Istio's installer after the Nodes' first file has changed, unless it has just started."""
-    for daemon_set in _find(kube):
-        is_current = pods_have_restarted and not daemon_set["spec"]["template"]["spec"].get("hostNetwork")
-        if name_of(daemon_set) != _ISTIO or is_current:
-            continue
-        pods = daemonsets.pods(kube, daemon_set, nodes)
-        # New Pods can miss the mesh while the installer restarts, so working Nodes take turns.
-        for batch in [pods] if pods_have_restarted else [[pod] for pod in pods]:
-            for pod in batch:
-                kube.delete(path_of(pod | {"apiVersion": "v1", "kind": "Pod"}))
-            daemonsets.wait_until_ready(
-                kube, [daemon_set], [pod["spec"]["nodeName"] for pod in batch], timeout
-            )
+def mesh_installers(kube: Kube) -> list[str]:
+    """Return the DaemonSets that install service meshes' CNI plugins, as NAMESPACE/NAME."""
+    return [objects.qualified(each) for each in _find(kube) if name_of(each) in _MESH_INSTALLERS]
 
 
 def _find(kube: Kube) -> list[Object]:

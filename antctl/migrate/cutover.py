@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from antctl.errors import CommandError
 from antctl.install import preflight
 from antctl.kube.client import abbreviate, condition
-from antctl.migrate import cniwriters, dependencies, drain, objects
+from antctl.migrate import dependencies, drain, objects
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
 from apis.antrea.migration import WITH_AGENT, Stage
@@ -87,12 +87,11 @@ class CutOver(Replacement):
         pools = [f"--pool={each['spec']['cidr']}" for each in stored]
         devices = [f"--device={name}" for name in self.record.devices]
         removal = ["remove-bridges", "remove-plugin", f"--name={self.record.plugin}", *pools, *devices]
-        self.commands.steps(nodes, "stop-pods", *removal)
+        self.stop_pods(nodes, *removal)
 
     def complete_move(self, nodes: list[str]) -> None:
         self._clear_network_unavailable(nodes)
         routes = self.commands.steps(nodes, "start-pods")
-        cniwriters.restart_istio(self.kube, nodes, self.timeout)
         if affected := [name for name in nodes if routes[name]]:
             self.progress(
                 f"Warning: other routes in the Pod CIDRs remain on {abbreviate(affected)}, such as those to "
@@ -125,7 +124,7 @@ class CutOver(Replacement):
 
     def leave_agent(self, nodes: list[str]) -> None:
         self.nodes.enter(self.nodes.at(Stage.MOVED, among=nodes), Stage.CHECKING)
-        self.commands.steps(nodes, "stop-pods")
+        self.stop_pods(nodes)
 
     def complete_return(self, nodes: list[str]) -> None:
         self.revive_previous()

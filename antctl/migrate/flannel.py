@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from antctl.kube.client import annotation
-from antctl.migrate import cniwriters, daemonsets, policies
+from antctl.migrate import daemonsets, policies
 from antctl.migrate.plan import Plan
 from antctl.migrate.replacement import Replacement
 from apis.antrea.migration import SHARED_ROUTES, Stage
@@ -47,7 +47,7 @@ class Flannel(Replacement):
 
     def prepare_for_agent(self, nodes: list[str]) -> None:
         self.nodes.annotate(nodes, {SHARED_ROUTES: "true"})
-        self.commands.steps(nodes, "stop-pods", "remove-bridges")
+        self.stop_pods(nodes, "remove-bridges")
 
     def complete_move(self, nodes: list[str]) -> None:
         self.commands.steps(nodes, "start-pods", "--with-antrea")
@@ -57,7 +57,6 @@ class Flannel(Replacement):
         self.commands.steps(
             list(self.nodes.by_name), "remove-plugin", f"--name={self.record.plugin}", "start-pods"
         )
-        cniwriters.restart_istio(self.kube, self.nodes.reachable(), self.timeout, pods_have_restarted=False)
 
     def prepare_rollback(self) -> None:
         # flanneld would replace the agents' routes.
@@ -67,7 +66,7 @@ class Flannel(Replacement):
 
     def leave_agent(self, nodes: list[str]) -> None:
         self.drain(nodes[0], lambda _: True, Stage.CHECKING)
-        self.commands.steps(nodes, "stop-pods")
+        self.stop_pods(nodes)
 
     def complete_return(self, nodes: list[str]) -> None:
         super().complete_return(nodes)

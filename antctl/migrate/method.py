@@ -386,6 +386,11 @@ class Method(ABC):
             self.nodes.enter(settled, None if stage is Stage.PREVIOUS else Stage.MOVED)
             raise
 
+    def stop_pods(self, nodes: list[str], *further: str) -> None:
+        """Run the step stop-pods, with its flags and the steps that follow it."""
+        self.progress(f"Stopping the Pods on {abbreviate(nodes)}, within their grace periods")
+        self.commands.steps(nodes, "stop-pods", *further)
+
     def own_crds(self) -> list[Object]:
         found = (self.kube.get(path) for path in manifests.own_objects([manifests.CRDS]))
         return [each for each in found if each.get("kind") == "CustomResourceDefinition"]

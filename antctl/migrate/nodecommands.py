@@ -11,7 +11,7 @@ from antctl.install.hosts import Hosts
 from antctl.install.settings import Settings
 from antctl.install.uninstaller import clean_node, privileged_command
 from antctl.kube.client import AGENT, CONFIG, Kube, abbreviate
-from antctl.migrate import drain
+from antctl.migrate import cniwriters, drain
 from antctl.migrate.nodes import Nodes
 
 
@@ -43,9 +43,10 @@ class NodeCommands:
         command = privileged_command(existing.image(installed), words, Hosts.read(installed), installed)
         override = Settings(installed[CONFIG].get("data", {})).get("kubeAPIServerOverride")
         servers = [override or "", *addresses.api_server_urls(self._kube)]
-        command = replace(
-            command, environment={**command.environment, "ANTREA_API_SERVERS": " ".join(servers)}
-        )
+        variables = {"ANTREA_API_SERVERS": " ".join(servers)}
+        if not {"stop-pods", "start-pods"}.isdisjoint(words):
+            variables["ANTREA_CNI_INSTALLERS"] = " ".join(cniwriters.mesh_installers(self._kube))
+        command = replace(command, environment={**command.environment, **variables})
         timeout = self._timeout
         if step == "stop-pods":
             timeout += drain.grace_period(drain.pods_on(self._kube, nodes))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import msgspec
+
 from antctl.errors import CommandError
 from antctl.install.addresses import collapse
 from antctl.kube.client import Kube, Object, abbreviate, annotation, name_of
@@ -13,7 +15,7 @@ from antctl.status.migration import stage_of
 from apis.antrea.migration import LABEL, Stage
 
 _CORDONED = "node.antrea.io/migration-cordon"  # an annotation: the cordon is antctl's, so antctl removes it
-_PROTECTED = "node.antrea.io/migration-annotations"  # those of _KEEP_NODE that antctl has added
+_PROTECTED = "node.antrea.io/migration-annotations"  # the earlier values of _KEEP_NODE, as JSON
 # Autoscalers delete a Node that is empty or not ready, unless it has these annotations.
 _KEEP_NODE = ("cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt")
 _SETTLED = ("", Stage.MOVED)
@@ -91,15 +93,21 @@ class Nodes:
         return collapse(cidr for node in self.by_name.values() for cidr in node["spec"].get("podCIDRs", ()))
 
 
-def _added_keys(node: Object) -> list[str]:
-    return [key for key in _KEEP_NODE if key in annotation(node, _PROTECTED).split(",")]
+def _earlier_values(node: Object) -> dict[str, str | None]:
+    """Return the user's values of the autoscalers' annotations, with None for those that were absent."""
+    try:
+        values = msgspec.json.decode(annotation(node, _PROTECTED), type=dict[str, str | None])
+    except msgspec.DecodeError:  # antctl has not changed them
+        values = node["metadata"].get("annotations") or {}
+    return {key: values.get(key) for key in _KEEP_NODE}
 
 
 def _protection(node: Object) -> Object:
-    """Return the annotations to add. Those that the user has set keep their values."""
-    keys = [key for key in _KEEP_NODE if not annotation(node, key) or key in _added_keys(node)]
-    return dict.fromkeys(keys, "true") | {_PROTECTED: ",".join(keys)}
+    return dict.fromkeys(_KEEP_NODE, "true") | {
+        _PROTECTED: msgspec.json.encode(_earlier_values(node)).decode()
+    }
 
 
 def _removal_of_marks(node: Object) -> Object:
-    return dict.fromkeys([*_added_keys(node), _PROTECTED, readiness.ANNOTATION])
+    earlier = _earlier_values(node) if annotation(node, _PROTECTED) else {}
+    return earlier | dict.fromkeys([_PROTECTED, readiness.ANNOTATION])

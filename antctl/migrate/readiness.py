@@ -62,7 +62,7 @@ def require(kube: Kube, nodes: Sequence[Object], timeout: float, progress: Progr
         progress("The Pods that were Ready are Ready again.")
     pods = drain.pods_on(kube, list(map(name_of, nodes)))
     if skipped := [qualified(pod) for pod in pods if _is_unready(pod)]:
-        progress(f"Not checked, because they were new or not Ready before: {abbreviate(skipped)}.")
+        progress(f"These Pods are not Ready, but are new or were not Ready before: {abbreviate(skipped)}.")
 
 
 def _read(node: Object, progress: Progress) -> Tolerances:

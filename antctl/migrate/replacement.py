@@ -121,7 +121,6 @@ class Replacement(Method):
         if self.previous():
             daemonsets.wait_until_ready(self.kube, self.previous(), nodes, self.timeout)
         self.commands.steps(nodes, "restore-plugin", "start-pods")
-        cniwriters.restart_istio(self.kube, nodes, self.timeout)
 
     def restore(self) -> None:
         self.revive_previous()

@@ -311,7 +311,7 @@ class Upstream(Method):
         self.nodes.enter(self.nodes.at("", Stage.MOVED, among=[node]), stage)
         self._pools.vacate([node], forward)
         if self._recreation.is_needed:
-            self.commands.steps([node], "stop-pods", *self._recreation.flags)
+            self.stop_pods([node], *self._recreation.flags)
 
     def _is_recreated(self, pod: Object) -> bool:
         return self._recreation.applies_to(pod, self.nodes.by_name[pod["spec"]["nodeName"]])

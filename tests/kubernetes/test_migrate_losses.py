@@ -225,23 +225,12 @@ def test_cut_over_can_stage_the_policies_that_flannel_has_ignored(kube: Kube, pl
     assert staged["metadata"]["annotations"]["policy.antrea.io/enforcement"].lower() == "audit"
 
 
-@pytest.mark.parametrize(
-    ("daemon_set", "host_network", "is_deleted"),
-    [("kube-flannel-ds", False, True), ("calico-node", True, True), ("calico-node", False, False)],
-)
-def test_istios_installer_starts_after_the_last_change_of_the_first_file(
-    kube: Kube, plan, migrate, daemon_set, host_network, is_deleted
-) -> None:
-    annotate(kube, FLANNEL)
-    for name in (daemon_set, "istio-cni-node"):
+def test_plan_tells_a_meshs_installer_from_other_writers_of_cni_files(kube: Kube, plan) -> None:
+    for name in ("calico-node", "istio-cni-node", "other"):
         add_daemon_set(kube, name)
-    kube.patch(
-        f"{DAEMON_SETS}/istio-cni-node", {"spec": {"template": {"spec": {"hostNetwork": host_network}}}}
-    )
-    add_pod(kube, "installer", {"app": "istio-cni-node"}, hostNetwork=host_network)
-    assert "restarts its installer" in section(plan(), "Notes")
-    migrate("--set=kubeAPIServerOverride=https://192.0.2.1:6443")
-    assert ("deletionTimestamp" in kube.get(f"{CORE}/pods/installer")["metadata"]) == is_deleted
+    notes = section(plan(), "Notes")
+    assert "restarts its installer (kube-system/istio-cni-node)" in notes
+    assert "keep running: kube-system/other." in notes
 
 
 def test_rollback_names_the_end_of_encryption(kube: Kube, losses) -> None:

@@ -52,13 +52,16 @@ def annotations(kube: Kube) -> dict:
 
 
 @pytest.mark.parametrize("end", [Stage.MOVED, None])
-def test_node_is_protected_while_it_is_halfway_and_keeps_the_users_annotations(kube: Kube, end) -> None:
-    kube.patch("/api/v1/nodes/a", {"metadata": {"annotations": {KARPENTER: "true"}}})
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_node_is_protected_while_it_is_halfway_and_keeps_the_users_annotations(
+    kube: Kube, end, value
+) -> None:
+    kube.patch("/api/v1/nodes/a", {"metadata": {"annotations": {KARPENTER: value}}})
     for stage in (Stage.PREVIOUS, Stage.STOPPED):
         Nodes(kube).enter(["a"], stage)
         assert annotations(kube).items() >= {AUTOSCALER: "true", KARPENTER: "true"}.items()
     Nodes(kube).enter(["a"], end)
-    assert annotations(kube) == {KARPENTER: "true"}
+    assert annotations(kube) == {KARPENTER: value}
 
 
 def test_rollback_expects_the_pods_that_were_ready_before_the_failed_move(kube: Kube) -> None:
@@ -73,7 +76,7 @@ def test_rollback_expects_the_pods_that_were_ready_before_the_failed_move(kube: 
     with pytest.raises(CommandError, match=r"not Ready again after 0 s: default/good\. "):
         check(kube)
     set_ready(kube, "good", True)
-    assert check(kube).endswith("Not checked, because they were new or not Ready before: default/broken.")
+    assert check(kube).endswith("are new or were not Ready before: default/broken.")
 
 
 def test_replacement_of_an_evicted_pod_must_become_ready(kube: Kube) -> None:

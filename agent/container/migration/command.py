@@ -37,6 +37,7 @@ class Node:
     bridge: str
     pod_cidrs: list[IPNetwork]  # of the whole cluster
     api_servers: tuple[str, ...] = ()  # URLs
+    installers: tuple[str, ...] = ()  # the DaemonSets of service meshes' CNI installers
 
 
 class _Steps(click.Group):
@@ -62,6 +63,14 @@ class _Steps(click.Group):
     metavar="URL",
     help="undo a step after which this server is unreachable; repeatable",
 )
+@click.option(
+    "--cni-installer",
+    "installers",
+    envvar="ANTREA_CNI_INSTALLERS",
+    multiple=True,
+    metavar="NAMESPACE/NAME",
+    help="the DaemonSet of a service mesh's CNI installer; repeatable",
+)
 @click.pass_context
 def main(
     context: click.Context,
@@ -70,11 +79,13 @@ def main(
     bridge: str,
     pod_cidrs: tuple[str, ...],
     api_servers: tuple[str, ...] = (),
+    installers: tuple[str, ...] = (),
 ) -> None:
     """Run steps of antctl migrate on this Node."""
     # The command of an antctl that was killed may still run. The lock lasts until this process ends.
     fcntl.flock(os.open(Path(host, CONFIGURATIONS), os.O_RDONLY), fcntl.LOCK_EX)
-    context.obj = Node(Path(host), gateway, bridge, [ip_network(each) for each in pod_cidrs], api_servers)
+    ranges = [ip_network(each) for each in pod_cidrs]
+    context.obj = Node(Path(host), gateway, bridge, ranges, api_servers, installers)
 
 
 @main.command("check-space")
@@ -109,7 +120,7 @@ def _stop_pods(node: Node, only_pools: bool, annotation: str) -> None:
     with undone_if_disconnected(node.api_servers) as undo:
         undo.callback(_allow_new_pods, node.host, cniconfig.uses_antrea(node.host))
         cniconfig.refuse_new_pods(node.host)
-        sandboxes.stop(runtime, is_selected)
+        sandboxes.stop(runtime, is_selected, node.installers)
 
 
 @main.command("start-pods")
@@ -119,6 +130,9 @@ def _start_pods(node: Node, with_antrea: bool) -> None:
     """Let the container runtime create sandboxes again, and report others' routes in the Pod CIDRs."""
     _report(plugins.foreign_routes(node.pod_cidrs, node.gateway))
     _allow_new_pods(node.host, with_antrea)
+    # Istio's installer maintains only the file that was first when it started.
+    if node.installers and not with_antrea and (runtime := containerruntime.find(node.host / "proc")):
+        sandboxes.restart_installers(runtime, node.installers)
 
 
 def _allow_new_pods(host: Path, with_antrea: bool) -> None:

@@ -50,4 +50,4 @@ def test_longest_grace_period_fits_the_timeout_of_a_socket(tmp_path) -> None:
     annotations = {"io.kubernetes.pod.terminationGracePeriod": str(2**63 - 1)}
     container = cri.ListContainersResponse.Container(state=1, annotations=annotations)
     with pytest.raises(OSError, match="No such file"):  # not OverflowError
-        sandboxes._stop_container(ContainerRuntime("containerd", "/socket", tmp_path), container)
+        sandboxes._stop_container(ContainerRuntime("containerd", "/socket", tmp_path), False, container)

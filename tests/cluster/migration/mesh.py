@@ -1,11 +1,14 @@
-"""A stand-in for a service mesh's chained CNI plugin, which records the addresses of the Pods."""
+"""A model of Istio's CNI installer, with a chained plugin that records the addresses of its Pods."""
 
 from __future__ import annotations
 
+import json
 import sys
 
 from tests.cluster.cluster import Cluster
+from tests.cluster.migration import plugins
 from tests.cluster.migration.antctl import get
+from tests.cluster.migration.probes import PROGRAMS
 
 CALLS = "/run/mesh-calls"
 PLUGIN = f"""#!{sys.executable} -IS
@@ -16,19 +19,18 @@ if os.environ["CNI_COMMAND"] == "ADD":
         print(os.environ["CNI_CONTAINERID"], result["ips"][0]["address"].partition("/")[0], file=calls)
     json.dump(result, sys.stdout)
 """
-APPEND = """
-import json, pathlib
-path = min(pathlib.Path("/etc/cni/net.d").glob("*.conflist"))
-network = json.loads(path.read_text())
-path.write_text(json.dumps(network | {"plugins": [*network["plugins"], {"type": "istio-cni"}]}))
-"""
+INSTALLER = "daemonset/istio-cni-node"
 
 
 def install(cluster: Cluster) -> None:
-    """Append the entry once. Like Istio's installer, nothing follows a later change of the first file."""
-    for node in cluster.nodes:
-        node.machine.run("install", "/dev/stdin", "/opt/cni/bin/istio-cni", input=PLUGIN)
-        node.machine.run(sys.executable, "-c", APPEND)
+    manifest = plugins.manifest("mesh.yaml", programs=PROGRAMS, plugin=json.dumps(PLUGIN))
+    cluster.kubectl("apply", "-f", "-", input=manifest)
+    wait_for_installers(cluster)
+
+
+def wait_for_installers(cluster: Cluster) -> None:
+    """An installer is ready while the file that it maintains exists."""
+    cluster.kubectl("-n", "kube-system", "rollout", "status", "--timeout=400s", INSTALLER)
 
 
 def assert_called_once_for_each_pod(cluster: Cluster, selector: str) -> None:

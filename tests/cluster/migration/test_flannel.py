@@ -154,6 +154,7 @@ def test_last_node_completes_the_migration_and_removes_flannel(cluster: Cluster,
     assert "Migration" not in cluster.antctl("status", "--wait=2m").stdout
     assert state.count("istio-cni") == 2 * len(NODES)  # the plugin, and its entry in Antrea's file
     mesh.assert_called_once_for_each_pod(cluster, "role=app")
+    mesh.wait_for_installers(cluster)
 
 
 def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Probes) -> None:
@@ -167,6 +168,7 @@ def test_rollback_after_completion_restores_flannel(cluster: Cluster, probes: Pr
     assert [each for each in recording if each.result.startswith("source=")] == []
     assert_only_flannel_is_left(cluster)
     mesh.assert_called_once_for_each_pod(cluster, "role=app")
+    cluster.kubectl("-n", "kube-system", "delete", mesh.INSTALLER, "--cascade=foreground")
 
 
 def test_killed_migration_resumes_and_rolls_back(cluster: Cluster, probes: Probes) -> None:

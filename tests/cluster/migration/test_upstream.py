@@ -63,7 +63,7 @@ def test_first_node_moves_while_upstreams_other_agents_keep_running(
         output = migrate(bed.cluster, f"--nodes={node}")
     pods = get(bed.cluster, "pods", "-A", f"--field-selector=spec.nodeName={node},spec.hostNetwork=false")
     assert f"{node} reaches its {len(pods)} ready Pod(s)" in output  # CoreDNS may be among them
-    assert "and a NetworkPolicy closed their other port on node-" in output
+    assert "A NetworkPolicy closed their other port on node-" in output
     assert stages(bed.cluster) == {node: "moved"}
     assert [name for name, pod in bed.agents().items() if pod["uid"] != before[name]["uid"]] == [node]
     assert node not in bed.owners.current().values()
