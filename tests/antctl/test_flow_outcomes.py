@@ -8,7 +8,6 @@ import json
 import pytest
 import yaml
 
-from aggregator.store import endpoint
 from antctl.ui.map.model import summarize
 from tests.aggregator.store.shop import flow, put
 from tests.antctl.test_flows import Antctl, antctl  # noqa: F401
@@ -50,7 +49,7 @@ async def test_flows_are_filtered_by_outcome(antctl: Antctl, flags: str, ports: 
 async def test_a_filter_that_cannot_work_is_an_error(antctl: Antctl, monkeypatch: pytest.MonkeyPatch) -> None:
     await antctl("flows --outcome failed", status=1)
     assert "'failed' is not an outcome: use one of answered, refused" in antctl.told
-    monkeypatch.setattr(endpoint, "QUERY_VERSION", 2)
+    monkeypatch.setattr("aggregator.store.resource.QUERY_VERSION", 2)
     await antctl("flows --outcome refused", status=1)
     assert "too old for the filter 'outcome'" in antctl.told
 

@@ -691,7 +691,7 @@ async def test_filters_do_not_reveal_hidden_pods(antctl: Antctl) -> None:
 async def test_a_filter_that_an_older_aggregator_ignores_is_an_error(
     antctl: Antctl, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("aggregator.store.endpoint.QUERY_VERSION", 1)
+    monkeypatch.setattr("aggregator.store.resource.QUERY_VERSION", 1)
     await antctl("flows --sum")
     await antctl("flows --port 80", 1)
     assert "too old for the filter 'port'" in antctl.told

@@ -57,7 +57,7 @@ def test_text_on_the_kernel_datapath() -> None:
 
 def test_the_userspace_datapath_labels_packets_with_a_ttl() -> None:
     text = ruleset(replace(CONFIG, userspace_datapath=True), PEERS)
-    assert "ip saddr 10.77.1.1 meta mark and 0x80000000 == 0 ip ttl set 63" in text
+    assert "meta mark and 0x80000000 == 0 ip saddr 10.77.1.1 ip ttl set 63" in text
     assert "iifgroup 24942 drop" in text
     assert text.count("jump translate") == 2
 
