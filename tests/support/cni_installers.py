@@ -6,6 +6,7 @@ They use none of the product's code.
 from __future__ import annotations
 
 import json
+from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import Any
 
@@ -62,7 +63,7 @@ def network(name: str, *plugins: str, **first: Any) -> dict[str, Any]:
     return {"cniVersion": "0.3.1", "name": name, "plugins": entries}
 
 
-class Installer:
+class Installer(ABC):
     """``start`` also stands for a restart or an upgrade, and ``watch`` for a reaction to changed files."""
 
     plugin = ""
@@ -80,8 +81,9 @@ class Installer:
         (self.host.bin / self.plugin).touch()
         self.watch()
 
+    @abstractmethod
     def watch(self) -> None:
-        raise NotImplementedError
+        """React to the current files, as the running program does."""
 
     def uninstall(self) -> None:
         self.is_running = False
