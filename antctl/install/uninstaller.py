@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from antctl.errors import CommandError
 from antctl.install import existing, handover, leftovers, preflight
@@ -26,6 +26,8 @@ from antctl.kube.client import (
 )
 from antctl.kube.pods import NodeCommand, is_unreachable
 from antctl.status.migration import RECORD
+from apis.antrea.tiers import BUILT_IN
+from client.resources import CUSTOM_RESOURCE_DEFINITIONS
 
 # Without a controller, these would block writes and the deletion of Namespaces.
 _FIRST = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration", "APIService")
@@ -42,6 +44,7 @@ CREATED_BY_CONTROLLER = (
 # The controller generates these Secrets if the key is true. Otherwise they are the user's.
 _GENERATED_IF = {"antrea-controller-tls": "selfSignedCert", "antrea-ipsec-ca": "ipsecCSRSigner.selfSignedCA"}
 _DIRECTORIES = {"host-var-run-antrea": "/var/run/antrea", "host-var-lib-antrea": "/var/lib/antrea"}
+_TIERS = CUSTOM_RESOURCE_DEFINITIONS.path("tiers.crd.antrea.io")
 _AGGREGATOR_NAMESPACE = "/api/v1/namespaces/flow-aggregator"
 _AGGREGATOR_TIMEOUT = 60.0  # seconds
 
@@ -175,30 +178,29 @@ class Uninstaller:
 
     def _delete_objects(self) -> None:
         self._progress("Deleting roles, certificates and CRDs")
-        kept = []
-        for path, obj in reversed(self._objects.items()):
-            if obj["kind"] == "CustomResourceDefinition" and self._keeps(path):
-                kept.append(obj["spec"]["names"]["plural"])
-            elif path != CONFIG:
+        crds = [path for path, obj in self._objects.items() if obj["kind"] == "CustomResourceDefinition"]
+        kept = [path for path in crds if path != _TIERS and self._keeps(path)]
+        if self._keeps(_TIERS, ignored=() if kept else BUILT_IN):  # kept policies may be in a built-in Tier
+            kept.append(_TIERS)
+        for path in reversed(self._objects):
+            if path != CONFIG and path not in kept:
                 self._kube.delete(path)
         for path in CREATED_BY_CONTROLLER:
             self._kube.delete(path)
         for secret, key in _GENERATED_IF.items():
             if CONFIG in self._existing and self._settings.effective(key, "controller"):
                 self._kube.delete(f"{CORE}/secrets/{secret}")
-        if kept:
-            self._progress(
-                f"Kept {', '.join(sorted(kept))} and their CRDs; antctl uninstall --delete-policies deletes "
-                "them."
-            )
+        if names := ", ".join(sorted(self._objects[path]["spec"]["names"]["plural"] for path in kept)):
+            self._progress(f"Kept {names} and their CRDs; antctl uninstall --delete-policies deletes them.")
 
-    def _keeps(self, path: str) -> bool:
-        """Whether a CRD stays, because deleting it would delete the user's objects."""
+    def _keeps(self, path: str, ignored: Collection[str] = ()) -> bool:
+        """Whether a CRD stays, because deleting it would delete objects other than the ``ignored`` ones."""
         spec: Object = {} if self._delete_policies else self._kube.get(path).get("spec", {})
         if not spec or (plural := spec["names"]["plural"]) in TRANSIENT:
             return False
         version = next(each["name"] for each in spec["versions"] if each["storage"])
         try:
-            return self._kube.get(f"/apis/{spec['group']}/{version}/{plural}", limit="1").get("items") != []
+            page = self._kube.get(f"/apis/{spec['group']}/{version}/{plural}", limit=str(len(ignored) + 1))
         except CommandError:  # objects that are stored in an older version need the conversion webhook
             return True
+        return "items" not in page or any(name_of(each) not in ignored for each in page["items"])

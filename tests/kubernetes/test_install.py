@@ -32,6 +32,7 @@ from antctl.kube.client import (
 )
 from antctl.kube.pods import RUN_LABEL
 from antctl.main import run
+from apis.antrea.tiers import BUILT_IN
 from runtime.version import VERSION
 from tests.deploy import helm
 from tests.deploy.test_helm import essence, rendered
@@ -155,6 +156,24 @@ def test_upgrades_keep_settings_and_uninstall_keeps_policies(
     assert remaining(cluster) == ["clusternetworkpolicies.crd.antrea.io"]
     assert kube.get(f"{policies}/mine")
     assert kube.get(f"{CORE}/secrets/antrea-ipsec")
+
+
+@pytest.mark.parametrize(
+    ("kind", "kept"),
+    [(None, []), ("Tier", ["tiers"]), ("ClusterNetworkPolicy", ["clusternetworkpolicies", "tiers"])],
+)
+def test_built_in_tiers_stay_only_with_a_users_objects(
+    cluster: Cluster, antctl: Antctl, kind: str | None, kept: list[str]
+) -> None:
+    objects = [("Tier", name, {"priority": 1}) for name in BUILT_IN]
+    objects += [(kind, "zone", {"priority": 1})] if kind else []
+    documents = [
+        {"apiVersion": "crd.antrea.io/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+        for kind, name, spec in objects
+    ]
+    cluster.kubectl("create", "-f", "-", input=yaml.safe_dump_all(documents))
+    antctl("uninstall -y")
+    assert remaining(cluster) == [f"{plural}.crd.antrea.io" for plural in kept]
 
 
 @pytest.mark.parametrize("command", [f"{INSTALL} --image one:1", "uninstall -y"])

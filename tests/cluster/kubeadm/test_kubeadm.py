@@ -126,9 +126,7 @@ def test_antctl_installs_again_on_both_nodes(cluster: Cluster, reader: Reader) -
 
 
 def test_helm_installs_after_antctl_has_uninstalled(cluster: Cluster, reader: Reader) -> None:
-    reader.follow(
-        "operations/uninstall.md", {"uninstall": "{} --yes --delete-policies"}, only=["Uninstall with antctl"]
-    )
+    reader.follow("operations/uninstall.md", {"uninstall": "{} --yes"}, only=["Uninstall with antctl"])
     values = {"image": {"repository": REPOSITORY, "tag": TAG}, "ovs": {"datapathType": "netdev"}}
     (directory := cluster.directory / "helm").mkdir()
     cluster.gateway.shell(helm.script("Install", directory, cluster.kubeconfig, values))
