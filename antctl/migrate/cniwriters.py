@@ -18,15 +18,19 @@ def describe(kube: Kube, record: Record, plan: Plan) -> None:
             "Remove it first, and install it again afterwards."
         )
         return
-    if installers := mesh_installers(kube):
-        plan.notes.append(
-            f"Pods keep their service mesh's CNI plugin. antctl restarts its installer "
-            f"({abbreviate(installers)}) without a grace period, in which it would uninstall that plugin."
-        )
+    describe_meshes(kube, plan)
     if others := [objects.qualified(each) for each in writers if name_of(each) not in _MESH_INSTALLERS]:
         plan.notes.append(
             f"These DaemonSets can write CNI configurations, and keep running: {', '.join(others)}. "
             "If one is the plugin, name it with --daemon-set."
+        )
+
+
+def describe_meshes(kube: Kube, plan: Plan) -> None:
+    if installers := mesh_installers(kube):
+        plan.notes.append(
+            f"Pods keep their service mesh's CNI plugin. antctl restarts its installer "
+            f"({abbreviate(installers)}) without a grace period, in which it would uninstall that plugin."
         )
 
 

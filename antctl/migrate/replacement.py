@@ -74,6 +74,7 @@ class Replacement(Method):
             with plan.checking("which policies stop being enforced"):
                 policies.describe_abandoned(self.kube, plan, self.plugin)
             self.features.describe_rollback(plan, self.commands.settings())
+            cniwriters.describe_meshes(self.kube, plan)
         if missing := [path for path in self.record.needed if not self.kube.get(path)]:
             names = ", ".join("/".join(path.split("/")[-2:]) for path in missing)
             plan.obstacles.append(

@@ -233,6 +233,13 @@ def test_plan_tells_a_meshs_installer_from_other_writers_of_cni_files(kube: Kube
     assert "keep running: kube-system/other." in notes
 
 
+def test_rollback_names_a_meshs_installer(kube: Kube, plan) -> None:
+    for name in ("antrea-agent", "istio-cni-node"):
+        add_daemon_set(kube, name)
+    Record(method="flannel", plugin="Flannel", installed=True, phase=Phase.COMPLETE).create(kube)
+    assert "restarts its installer (kube-system/istio-cni-node)" in section(plan("--rollback"), "Notes")
+
+
 def test_rollback_names_the_end_of_encryption(kube: Kube, losses) -> None:
     add_daemon_set(kube, "antrea-agent")
     Record(method="flannel", plugin="Flannel", installed=True, phase=Phase.COMPLETE).create(kube)
