@@ -146,13 +146,23 @@ def remove(path: Path, is_installed: IsInstalled) -> None:
             if each.exists() and each.name != OVERRIDE and not addons.is_multus(found)
         )
         if heir := next(heirs, None):
-            try:
-                carry(addons.appended(network), heir, is_installed, overwrite=True)
-            except OSError:  # a full disk must not stop an uninstallation, and the deletion may make room
-                _delete(path)
-                with suppress(OSError):
-                    carry(addons.appended(network), heir, is_installed, overwrite=True)
+            _hand_over(path, addons.appended(network), heir, is_installed)
     _delete(path)
+
+
+def _hand_over(path: Path, entries: list[Entry], heir: Path, is_installed: IsInstalled) -> None:
+    try:
+        carry(entries, heir, is_installed, overwrite=True)
+    except OSError:
+        _delete(path)  # this may make room on a full disk, and lets a repeated uninstallation finish
+        try:
+            carry(entries, heir, is_installed, overwrite=True)
+        except OSError as error:
+            names = ", ".join(entry["type"] for entry in entries) or "its plugins"
+            raise OSError(
+                f"cannot write {heir}: {error.strerror}. Correct that, and restart the Pods that install "
+                f"{names}, which new Pods would miss"
+            ) from error
 
 
 def _delete(path: Path) -> None:

@@ -103,3 +103,14 @@ def test_uninstallation_on_a_full_disk_returns_the_entries(host: Host) -> None:
     store(host.conf / "20-old.conflist", network("old", "ptp"))
     confdir.remove(host.conf / CONFLIST, confdir.installed_on(host.root))
     assert host.calls() == ["ptp", "istio-cni"]
+
+
+@pytest.mark.usefixtures("full_disk")
+def test_uninstallation_names_the_entries_that_it_cannot_return(host: Host) -> None:
+    store(host.conf / CONFLIST, MESHED)
+    store(host.conf / "20-old.conflist", network("old", "ptp"))
+    (host.conf / f"{CONFLIST}.orig").touch()  # keeps the disk full
+    with pytest.raises(OSError, match=r"20-old.conflist: No space left .* Pods that install istio-cni"):
+        confdir.remove(host.conf / CONFLIST, confdir.installed_on(host.root))
+    confdir.remove(host.conf / CONFLIST, confdir.installed_on(host.root))
+    assert host.calls() == ["ptp"]
