@@ -22,10 +22,12 @@ from agent.features.proxy.model import BalancedPort, Changes, Frontend, PortKey
 from agent.net.model import IPAddress, ServiceName
 from agent.net.protocols import PROTO_UDP
 from agent.net.wellknown import VIRTUAL_IP, VIRTUAL_NODE_IP
+from runtime.pace import paced
 
 Address = tuple[int, bytes | int, int]  # protocol, IP and port; a NodePort has its IP version for the IP
 Tuple = tuple[int, bytes, int, bytes, int]  # protocol, source and destination
 
+_PORTS_AT_ONCE = 128
 _SERVICE, _SNAT = r.SERVICE_MARK.mask, r.SNAT_MARK.mask
 _VIRTUAL = frozenset(ip.packed for ip in VIRTUAL_NODE_IP.values())
 
@@ -203,6 +205,13 @@ class ServiceConnections:
 
     def _listed(self, key: PortKey) -> dict[bytes, SliceEndpoint]:
         return {each.ip.packed: each for each in endpoints_of(self._slices(_service(key)), key.version)}
+
+
+async def in_steps(record: Callable[[Changes], None], changes: Changes) -> None:
+    """Pass the changes to ``expect`` or ``apply`` without blocking the event loop, even if there are none."""
+    items = list(changes.items())
+    async for start in paced(range(0, len(items) or 1, _PORTS_AT_ONCE)):
+        record(dict(items[start : start + _PORTS_AT_ONCE]))
 
 
 def _service(key: PortKey) -> str:

@@ -20,6 +20,7 @@ from agent.core.services.objects import Service
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.proxy import nested
 from agent.features.proxy.claims import Claims
+from agent.features.proxy.connections import in_steps
 from agent.features.proxy.endpoints import NodeTopology, chosen
 from agent.features.proxy.frontends import desired_frontends
 from agent.features.proxy.metrics import SYNC_SECONDS, family
@@ -264,12 +265,12 @@ class ProxyController:
     async def _bring_about(self) -> None:
         """Commit the flows, then update conntrack and the host, whose redirected traffic needs the flows."""
         if self._connections is not None:
-            self._connections.expect(self._behind)
+            await in_steps(self._connections.expect, self._behind)
         if self._host is not None:
             self._host.expect()
         await self._programmer.commit()
         if self._connections is not None:
-            self._connections.apply(self._behind)
+            await in_steps(self._connections.apply, self._behind)
         if self._host is not None:
             await self._host.apply(self._behind)
         self._behind, self._owed = {}, False

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Set
 
 from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.services.clusterips import ClusterIPs
-from agent.features.proxy.connections import ServiceConnections
+from agent.features.proxy.connections import ServiceConnections, in_steps
 from agent.features.proxy.health import HealthServers
 from agent.features.proxy.host_frontends import HostFrontends, port_element
 from agent.features.proxy.hostroutes import PROTOCOL, HostRoutes, remove_routes
@@ -125,7 +125,8 @@ class HostServices:
                 if pace.due():
                     await pace.yield_to_loop()
             if self._check is not None:
-                self._check.apply(changes)
+                await in_steps(self._check.expect, changes)
+                await in_steps(self._check.apply, changes)
             self._expecting = False
             if self._asked:
                 await self._bring_about()

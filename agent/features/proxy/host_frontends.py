@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Set
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 
 from agent.features.proxy.model import BalancedPort, FrontendType, PortKey
 from agent.net.model import IPAddress, IPNetwork
@@ -29,6 +29,7 @@ class HostFrontends:
         self.external_ports: dict[int, Counter[str]] = {version: Counter() for version in VERSIONS}
         self._exclusive: Counter[str] = Counter()  # external IPs that need a route even on the local network
         self._subnets: Set[IPNetwork] = frozenset()
+        self._parsed: dict[str, IPAddress] = {}  # each external IP, by its text
         self._on_link: set[str] = set()  # the external IPs in those subnets
         self._of: dict[PortKey, list[tuple[Counter[str], str]]] = {}
 
@@ -39,22 +40,23 @@ class HostFrontends:
             self._of[key] = needed
             for counter, text in needed:
                 counter[text] += 1
-                if counter is self.external_ips[key.version] and counter[text] == 1:
-                    self._classify(text)
+            for frontend in port.frontends:
+                if frontend.ip is not None and (text := str(frontend.ip)) in self.external_ips[key.version]:
+                    self._classify(text, frontend.ip)
         for counter, text in before:
             counter[text] -= 1
             if not counter[text]:
                 del counter[text]
                 if counter is self.external_ips[key.version]:
+                    del self._parsed[text]
                     self._on_link.discard(text)
 
     def set_subnets(self, subnets: Set[IPNetwork]) -> None:
         """Set the networks that the host's interfaces are in."""
         if subnets != self._subnets:
             self._subnets, self._on_link = subnets, set()
-            for ips in self.external_ips.values():
-                for text in ips:
-                    self._classify(text)
+            for text, ip in self._parsed.items():
+                self._classify(text, ip)
 
     def routed_ips(self, version: int) -> set[str]:
         """Return the external IPs that are routed into the bridge with all their ports.
@@ -70,8 +72,8 @@ class HostFrontends:
             return ports
         return {each for each in ports if each.partition(" ")[0] not in ips}
 
-    def _classify(self, text: str) -> None:
-        ip = ip_address(text)
+    def _classify(self, text: str, ip: IPAddress) -> None:
+        self._parsed[text] = ip
         if any(ip in subnet for subnet in self._subnets):
             self._on_link.add(text)
 

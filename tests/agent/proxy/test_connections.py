@@ -1,5 +1,6 @@
 """Which conntrack entries agree with the Services. tests/e2e/test_open_connections.py uses real packets."""
 
+import asyncio
 from contextlib import asynccontextmanager
 from ipaddress import ip_address
 
@@ -9,7 +10,7 @@ from agent.core.conntrack.entries import HOST_ZONE, SYN_SENT, Correction
 from agent.core.conntrack.reconciler import ConntrackReconciler
 from agent.core.services.slices import Slice, SliceEndpoint
 from agent.datapath.pipeline import registers as r
-from agent.features.proxy.connections import ServiceConnections
+from agent.features.proxy.connections import ServiceConnections, in_steps
 from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
 from tests.agent.conntrack.tables import OPEN, SCTP, TCP, UDP, entry
 
@@ -204,3 +205,23 @@ def test_connection_with_an_earlier_gateway_ip_is_corrected_in_both_zones(fields
         assert verdicts("192.0.2.1", r.SNAT_MARK.mask) == (None, None)  # of a multi-cluster gateway
     assert [verdicts(gateway) for gateway in ("10.0.2.1", "169.254.0.253", "10.0.1.1")] == [(None, None)] * 3
     assert verdicts("10.0.1.1") == (DELETE, correction)
+
+
+async def test_a_scan_between_the_steps_of_many_changes_deletes_no_valid_entry(monkeypatch):
+    monkeypatch.setattr("runtime.pace.SLICE_SECONDS", 0)
+    proxy, verdicts = Proxy(), []
+    changes = {PortKey("n", f"gone-{number}", "", 4): None for number in range(1000)} | {DNS: port(1)}
+    await in_steps(proxy.check.expect, changes)
+    async with asyncio.TaskGroup() as tasks:
+        applying = tasks.create_task(in_steps(proxy.check.apply, changes))
+        while not applying.done():
+            await asyncio.sleep(0)
+            verdicts.append((proxy.verdict(to(CLUSTER_IP, 1)), proxy.verdict(to(CLUSTER_IP, 2))))
+    assert len(verdicts) > 2
+    assert set(verdicts) == {(None, DELETE)}
+
+
+async def test_entries_are_judged_when_there_is_no_service():
+    proxy = Proxy()
+    await in_steps(proxy.check.apply, {})
+    assert proxy.verdict(to(CLUSTER_IP, 1)) is DELETE
