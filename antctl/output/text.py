@@ -24,6 +24,11 @@ def visible(text: str) -> str:
     )
 
 
+def inline(text: str) -> str:
+    """Escape line breaks too, so that a name cannot start a line of its own."""
+    return visible(text).replace("\n", "\\n")
+
+
 def plain(value: Any) -> Any:
     """The same value with floats that are whole numbers as integers, as Go prints them."""
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e21:

@@ -6,11 +6,13 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
 from antctl.repository import kustomize, sources
 from antctl.repository.kustomize import KUSTOMIZATIONS, KUSTOMIZE_SECONDS
+from antctl.repository.settings import Settings
+from antctl.repository.unknowns import Unknown
 from runtime import manifestfiles, userfiles
 from runtime.locations import Locator
 from runtime.manifestfiles import Document
@@ -24,6 +26,18 @@ _Skipped = defaultdict[str, list[Path]]  # by reason
 
 _OBJECT_FIELDS: Final = frozenset({"apiVersion", "kind", "metadata", "spec"})
 _NAMED_IN_NOTE: Final = 3
+
+
+class Contents(NamedTuple):
+    """The objects that some paths deploy, and what could not be read."""
+
+    manifests: list[Manifest]
+    unknowns: list[Unknown]
+
+
+def scan(paths: Sequence[str], settings: Settings, notes: list[str]) -> Contents:
+    """Read files, folders and stdin ("-"). Raises CommandError only for a path that is missing or empty."""
+    return Contents([each for path in paths for each in read(path, notes)], [])
 
 
 def read(path: str, notes: list[str] | None = None) -> list[Manifest]:

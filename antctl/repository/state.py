@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+import msgspec
 from msgspec.structs import replace
 
 from antctl.api.controller import GATES_PATH
@@ -16,7 +17,10 @@ from antctl.repository.cluster import PAGE
 from antctl.repository.kinds import BY_SOURCE_TYPE, KINDS, PODS, WORDS, Kind
 from antctl.repository.manifests import Entry, Identity
 from antctl.repository.reader import read
+from antctl.repository.services import routing_of
+from antctl.repository.settings import DEFAULTS
 from antctl.repository.sources import Source
+from antctl.repository.unknowns import Unknown
 from antctl.repository.workloads import TEMPLATES, PodIndex, controller_of, template_metadata
 from antctl.repository.workloads import read as read_workload
 from apis.kubernetes.core import Pod
@@ -26,6 +30,7 @@ from computation import querying
 from computation.admission.manifests import Admission
 from computation.graph import Graph
 from computation.reachability.ends import Traffic
+from computation.reachability.services import Routing
 from computation.reachability.snapshot import NAME_LABEL, Snapshot, declared_ports, key_of
 from computation.reachability.snapshot import UNKNOWN_IPV4 as NOT_KNOWN
 from computation.reachability.snapshot import UNKNOWN_NODE as SOMEWHERE
@@ -71,6 +76,8 @@ class State:
         self.replicas: dict[Identity, list[Key]] = {}  # the Pods that stand for a workload
         self.entries: dict[Identity, Entry] = {}  # the manifest of each object and workload that has one
         self.drafts: set[Key] = set()  # the objects whose spec no cluster is known to have accepted
+        self.settings = DEFAULTS
+        self.unknowns: list[Unknown] = []
         self.validating = False  # whether `snapshot` calls `validate`; not before a change, which may repair
         self._workloads: dict[Key, Entry] = {}  # the reverse of ``replicas``
         self._listed: dict[tuple[Resource, str], dict[str, Document]] = {}  # by Namespace, then name
@@ -80,7 +87,7 @@ class State:
         other = State(self.objects, off=self.off)
         other.session, other.applied, other.replicas = self.session, dict(self.applied), dict(self.replicas)
         other.entries, other._workloads = dict(self.entries), dict(self._workloads)
-        other.drafts = set(self.drafts)
+        other.drafts, other.settings = set(self.drafts), self.settings
         return other
 
     def put(self, kind: Kind, value: Any, source: str) -> Key:
@@ -147,6 +154,15 @@ class State:
                     self.notes.append(note)
             self._listed[resource, namespace] = {each["metadata"]["name"]: each for each in found}
         return self._listed.get((resource, namespace), {}).get(name, {})
+
+    def routing(self, key: Key) -> Routing | None:
+        """Return where a Service leads, or None if it cannot be read. Raises CommandError."""
+        document = self.document((SERVICES, *key[1:])) if key in self.objects else {}
+        try:
+            return routing_of(document) if document else None
+        except msgspec.ValidationError as error:
+            where = self.location(key, ["spec"]) or "the cluster"
+            raise CommandError(f"{where}: Service {key[2]}: {error}: correct it") from None
 
     def _metadata(self, key: Key) -> Document:
         return self.document((key[0].resource, *key[1:])).get("metadata") or {}

@@ -39,6 +39,7 @@ GROUP: Final = Dimension(10, "group", 0, 1 << 32)  # of IGMP
 LABEL: Final = Dimension(11, "label", *_STRINGS)
 PATTERN: Final = Dimension(12, "domain name", 0, 2)  # whether it matches a pattern with * in the middle
 REQUEST: Final = Dimension(13, "request", 0, 2)  # whether it meets a layer 7 condition
+TIE: Final = Dimension(14, "tie", *_STRINGS)  # which of the rules with equal priority a Node applies
 
 TRAFFIC: Final = (PROTOCOL, PORT, SOURCE_PORT, MESSAGE_TYPE, MESSAGE_CODE, GROUP)
 FAMILIES: Final = {4: FAMILY.equal(0), 6: FAMILY.equal(1)}
