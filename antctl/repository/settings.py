@@ -19,7 +19,7 @@ class Settings(NamedTuple):
     service_ranges: tuple[Net, ...] = ()
 
     def excludes(self, subject: str) -> bool:
-        """Return whether a pattern matches a relative path or KIND/NAMESPACE/NAME, or a leading part of it."""
+        """Return whether a pattern matches a relative path or KIND/NAMESPACE/NAME, or its beginning."""
         return any(
             fnmatchcase(subject, pattern) or fnmatchcase(subject, f"{pattern}/*") for pattern in self.excluded
         )
