@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Final
 
 from apis.labels import DOES_NOT_EXIST, EXISTS, Requirement
-from computation.reachability.rules import Block, Net, Port
+from computation.reachability.rules import INGRESS, Block, Net, Port, Rule
 from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, Range, union
 
 SOURCE: Final = "source"
@@ -39,7 +39,7 @@ GROUP: Final = Dimension(10, "group", 0, 1 << 32)  # of IGMP
 LABEL: Final = Dimension(11, "label", *_STRINGS)
 PATTERN: Final = Dimension(12, "domain name", 0, 2)  # whether it matches a pattern with * in the middle
 REQUEST: Final = Dimension(13, "request", 0, 2)  # whether it meets a layer 7 condition
-TIE: Final = Dimension(14, "tie", *_STRINGS)  # which of the rules with equal priority a Node applies
+TIE: Final = Dimension(14, "winner of the tie", *_STRINGS)  # among rules that share an OpenFlow priority
 
 TRAFFIC: Final = (PROTOCOL, PORT, SOURCE_PORT, MESSAGE_TYPE, MESSAGE_CODE, GROUP)
 FAMILIES: Final = {4: FAMILY.equal(0), 6: FAMILY.equal(1)}
@@ -127,6 +127,27 @@ def with_request(conditions: Iterable[str]) -> ConnectionSet:
 
 def is_request(dimension: Dimension) -> bool:
     return dimension.rank == REQUEST.rank
+
+
+def tie_of(rule: Rule) -> Dimension:
+    """Return the dimension for ties at a rule's place. It names no policy, so that snapshots share it."""
+    section, priority = "ingress" if rule.direction == INGRESS else "egress", str(float(rule.priority))
+    place = f"{section}[{rule.position}] with priority {priority.removesuffix('.0')} in tier {rule.tier}"
+    return TIE._replace(key=f"between the rules {place}")
+
+
+def is_tie(dimension: Dimension) -> bool:
+    return dimension.rank == TIE.rank
+
+
+def ties(connections: ConnectionSet) -> set[Dimension]:
+    """Return the ties on which a set depends."""
+    seen, pending = {connections}, [connections]
+    while pending:
+        new = set(pending.pop().parts) - seen
+        seen |= new
+        pending += new
+    return {each.dimension for each in seen if is_tie(each.dimension)}
 
 
 @lru_cache(1024)

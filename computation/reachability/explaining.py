@@ -9,12 +9,13 @@ from apis.controlplane.v1beta2_pb2 import AddressGroup as AddressGroupMessage
 from apis.controlplane.v1beta2_pb2 import GroupMember
 from computation.pods import Endpoint
 from computation.querying import DECODING, Membership, Policies, membership_of
+from computation.reachability import dimensions
 from computation.reachability.ends import Address, End, NamedPort, Traffic, numbered
-from computation.reachability.evaluating import decisions
+from computation.reachability.evaluating import Decision, allowed, decisions
 from computation.reachability.matching import Peers
 from computation.reachability.peermaps import PeerMap
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules, read
-from computation.reachability.sets import Budget, TooComplex
+from computation.reachability.sets import Budget, Dimension, TooComplex
 from computation.steps import Work, run
 
 FITS: Final = "Fits"
@@ -36,6 +37,7 @@ class Direction(NamedTuple):
     """Explains a connection's egress or ingress verdict. ``allowed`` is None if the verdict is unknown.
 
     If no rule is ``decisive``, ``isolating`` has one rule of each Kubernetes policy that isolates the Pod.
+    ``tied`` has the matching rules of equal priority, if it matters which of them a Node applies.
     """
 
     allowed: bool | None
@@ -43,6 +45,7 @@ class Direction(NamedTuple):
     decisive: Rule | None
     isolating: tuple[Rule, ...]
     depends_on: str = "something that is not known: see the rules that may fit"  # where ``allowed`` is None
+    tied: tuple[Rule, ...] = ()
 
 
 class Side(NamedTuple):
@@ -127,18 +130,36 @@ def evaluate(rules: Rules, traffic: Traffic, subject: End, other: End) -> Genera
     pending = decisions(rules, subject, match, question, requests=False)
     budget, work = Budget(MAX_STEPS + 50 * sum(map(len, rules))), Work()
     verdicts: set[bool] = set()
+    decided: list[Decision] = []
     decisive = None
     try:
         while decision := budget.run(lambda: next(pending, None)):
+            if decision.connections:
+                decided.append(decision)
             if decision.connections and decision.admits is not None:
                 decisive, taken = decision.rule, decision.connections[0]
                 verdicts |= {bool(taken & decision.admits), taken <= decision.admits}
             if work.done(DECODING):
                 yield
+        if len(verdicts) > 1 and (tied := (yield from _tied(decided, budget))):
+            return Direction(None, tuple(looks), None, (), tied=tied)
     except TooComplex:
         return Direction(None, tuple(looks), None, (), _TOO_OPEN)
-    allowed = verdicts.pop() if len(verdicts) == 1 else None
-    return Direction(allowed, tuple(looks), decisive, () if allowed or decisive else isolating_rules(rules))
+    verdict = verdicts.pop() if len(verdicts) == 1 else None
+    return Direction(verdict, tuple(looks), decisive, () if verdict or decisive else isolating_rules(rules))
+
+
+def _tied(decided: list[Decision], budget: Budget) -> Generator[None, None, tuple[Rule, ...]]:
+    """Return the rules of the ties that the verdict depends on, yielding periodically."""
+    contested: dict[Rule, Dimension] = {}
+    work = Work()
+    for rule, connections, _ in decided:
+        if rule and (tie := dimensions.tie_of(rule)) in dimensions.ties(connections[0]):
+            contested[rule] = tie
+        if work.done(DECODING):
+            yield
+    deciding = dimensions.ties(budget.run(lambda: allowed(decided))[0]) if contested else set()
+    return tuple(rule for rule, tie in contested.items() if tie in deciding)
 
 
 def isolating_rules(rules: Rules) -> tuple[Rule, ...]:

@@ -19,7 +19,7 @@ from computation.reachability.state import State
 
 
 class Witness(NamedTuple):
-    """Connections between two classes that are all decided by the same rules."""
+    """Connections between two classes that are all decided by the same rules, or by rules tied with them."""
 
     connections: ConnectionSet
     egress: Direction
@@ -150,9 +150,9 @@ class Model:
 
     def witness(self, source: int, destination: int, connections: ConnectionSet) -> Witness:
         """Return some of the connections, which must be possible, and the rules that decide them."""
-        connections, egress = self._decide(source, EGRESS, destination, connections)
-        connections, ingress = self._decide(destination, INGRESS, source, connections)
-        return Witness(connections, egress, ingress)
+        some, egress = self._decide(source, EGRESS, destination, connections)
+        some, ingress = self._decide(destination, INGRESS, source, some)
+        return Witness(connections & some.for_some(dimensions.is_tie), egress, ingress)
 
     def _decide(
         self, subject: int, direction: str, peer: int, connections: ConnectionSet
@@ -170,7 +170,11 @@ class Model:
             if each.rule
         )
         isolating = isolating_rules(rules) if rule is None and admits is not ALL else ()
-        return opening or taken[peer], Direction(bool(opening), looks, rule, isolating)
+        found = opening or taken[peer]
+        ties = dimensions.ties(found)
+        rivals = (each.rule for each in looks if ties and dimensions.tie_of(each.rule) in ties)
+        tied = tuple(each for each in rivals if self.match(subject, each)[peer] & found)
+        return found, Direction(bool(opening), looks, rule, isolating, tied=tied if len(tied) > 1 else ())
 
 
 def _is_enforced(rule: Rule, kind: str) -> bool:

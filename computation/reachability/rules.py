@@ -80,7 +80,7 @@ class Rule(NamedTuple):
 
     @property
     def place(self) -> tuple[int, float, int, str]:
-        """The sort key of a tiered rule. A lower key is evaluated first."""
+        """The sort key of a tiered rule. Lower keys come first, but the UID does not break a tie."""
         return self.tier or 0, self.priority, self.position, self.policy.uid
 
 

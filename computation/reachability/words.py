@@ -6,6 +6,7 @@ from apis.antrea.drops import DropReason
 from apis.multicluster.identities import UNKNOWN_ID
 from computation.querying import Source
 from computation.reachability.explaining import Direction
+from computation.reachability.peers import listed
 from computation.reachability.rules import INGRESS, Rule
 
 VERDICTS = {True: "Allowed", False: "Denied", None: "Unknown"}
@@ -34,6 +35,16 @@ def drop_reason(found: Direction) -> DropReason | None:
 
 def reason(found: Direction, who: str) -> str:
     """Return a clause that gives the reason for the verdict. ``who`` names the endpoint."""
+    if not found.tied:
+        return _reason(found, who)
+    names = listed(dict.fromkeys(f"{rule(each)} of {policy(each.policy)}" for each in found.tied), " and ")
+    tie = f"{names} have the same tier, priority and position"
+    if found.allowed is None:
+        return f"it depends on which rule the Node applies: {tie}; give the policies different priorities"
+    return f"{_reason(found, who)}, but {tie}"
+
+
+def _reason(found: Direction, who: str) -> str:
     if found.allowed is None:
         return f"it depends on {found.depends_on}"
     if found.decisive is not None and found.decisive.layer7 and found.decisive.action == "Allow":

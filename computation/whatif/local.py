@@ -98,6 +98,7 @@ def _redacted_reason(tiers: Mapping[str, str], found: Direction, pod: str) -> st
     """Return the reason for a verdict, revealing only the name and tier of a cluster-scoped policy."""
     rule = found.decisive
     if rule is None or found.allowed is None or rule.policy.uid not in tiers:
-        return words.reason(found, pod)
+        shows_tie = all(each.policy.uid not in tiers for each in found.tied)
+        return words.reason(found if shows_tie else found._replace(tied=()), pod)
     verb = "allows" if found.allowed else "denies"
     return f"{rule.policy.type}:{rule.policy.name} in tier {tiers[rule.policy.uid]} {verb} it"

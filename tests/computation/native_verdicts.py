@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 BASELINE = 253
 
 
-def verdict(
+def verdicts(
     oracle: Oracle,
     direction: str,
     subject: Key,
@@ -26,9 +26,11 @@ def verdict(
     family: int | None,
     *,
     baseline: bool,
-) -> str | None:
-    """The action of the first rule that fits: by tier, priority of the policy, position of the rule. None
-    where none does. ``baseline``: the policies that come after those of Kubernetes, or those before."""
+) -> set[str]:
+    """Return the actions of the first matching rules by tier, priority and position; several if they tie.
+
+    ``baseline`` selects the policies that come after those of Kubernetes, instead of those before.
+    """
     found = []
     for compiled in oracle.native():
         document = compiled.document
@@ -44,8 +46,8 @@ def verdict(
                 action = rule["action"]
                 if action == "Allow" and rule.get("l7Protocols") and protocol != "TCP":
                     action = "Reject"  # only TCP carries HTTP or TLS
-                found.append((*order, rule.get("priority", 0), document["metadata"]["uid"], action))
-    return min(found)[-1] if found else None
+                found.append(((*order, rule.get("priority", 0)), action))
+    return {action for place, action in found if place == min(found)[0]}
 
 
 def _fits(

@@ -39,7 +39,7 @@ from tests.computation.meanings import (
     service_document,
 )
 from tests.computation.native_oracle import Chosen, Compiled, Compiler, Groups, Selection, chosen
-from tests.computation.native_verdicts import verdict as native_verdict
+from tests.computation.native_verdicts import verdicts as native_verdicts
 
 Key = tuple[str, str]  # namespace, name
 
@@ -229,8 +229,8 @@ class Oracle:
         protocol: str,
         port: int,
         family: int | None = None,
-    ) -> bool:
-        """Whether the policies let a connection pass; not whether anybody listens.
+    ) -> bool | None:
+        """Whether the policies let a connection pass, or None if that depends on the order of tied rules.
 
         ``family`` 4 or 6 picks the addresses; None takes each pod's first. A pod always reaches itself (that
         traffic never leaves it), and a pod on the host's network always reaches the pods of its node.
@@ -240,26 +240,30 @@ class Oracle:
             return True
         same_node = self.pods[src]["spec"].get("nodeName") == self.pods[dst]["spec"].get("nodeName")
         from_own_host = bool(self.pods[src]["spec"].get("hostNetwork")) and same_node
-        return self._direction_allows("Egress", src, dst, protocol, port, family) and (
-            from_own_host or self._direction_allows("Ingress", dst, src, protocol, port, family)
-        )
+        sent = self._direction_allows("Egress", src, dst, protocol, port, family)
+        if sent is False or from_own_host:
+            return sent
+        return self._direction_allows("Ingress", dst, src, protocol, port, family) and sent
 
     def _direction_allows(
         self, kind: str, subject: Key, other: Key, protocol: str, port: int, family: int | None
-    ) -> bool:
+    ) -> bool | None:
         """Whether the subject's policies of one direction let it talk with the other pod.
 
         Antrea's own come first, but for those of the baseline tier, which come last.
         """
         direction = "In" if kind == "Ingress" else "Out"
         connection = (direction, subject, other, protocol, port, family)
-        native = native_verdict(self, *connection, baseline=False)
-        if native not in (None, "Pass"):
-            return native == "Allow"
-        allowed = self._kubernetes_allows(kind, subject, other, protocol, port, family)
-        if allowed is None:
-            return native_verdict(self, *connection, baseline=True) not in ("Drop", "Reject")
-        return allowed
+        actions = native_verdicts(self, *connection, baseline=False) or {"Pass"}
+        found = {each == "Allow" for each in actions - {"Pass"}}
+        if "Pass" in actions:
+            allowed = self._kubernetes_allows(kind, subject, other, protocol, port, family)
+            if allowed is None:
+                actions = native_verdicts(self, *connection, baseline=True) or {"Pass"}
+                found |= {each in ("Allow", "Pass") for each in actions}
+            else:
+                found.add(allowed)
+        return found.pop() if len(found) == 1 else None
 
     def _kubernetes_allows(
         self, kind: str, subject: Key, other: Key, protocol: str, port: int, family: int | None

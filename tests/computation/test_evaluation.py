@@ -291,4 +291,5 @@ def test_traffic_passes_when_the_oracle_says_so(
                 continue  # passes whatever the policies say
             verdict = decides(graph, source, destination)
             passes = verdict is None or verdict.allows
-            assert passes == oracle.allowed(source, destination, "TCP", 80), (source, destination, verdict)
+            expected = oracle.allowed(source, destination, "TCP", 80)
+            assert expected in (passes, None), (source, destination, verdict)  # a tie may go either way
