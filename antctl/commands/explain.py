@@ -10,6 +10,7 @@ from antctl.api.mode import Mode
 from antctl.api.session import Session
 from antctl.cli import leaf
 from antctl.cli.registry import Spec
+from antctl.commands import reading
 from antctl.connections import arguments, peerclusters
 from antctl.errors import CommandError
 from antctl.output import write
@@ -44,9 +45,11 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             multiple=True,
             metavar="PATH",
             help="read these manifests instead of the cluster; `-` is stdin",
-            callback=lambda _context, _option, paths: shlex.join(paths),  # `leaf` passes flags as text
         ),
+        *reading.options(),
     ]
+    for option in options[-1 - len(reading.NAMES) :]:  # `leaf` passes flags as text
+        option.callback = lambda _context, _option, values: shlex.join(values)
     return leaf(spec, mode, run, options=options, argument="SRC DST:PORT", text=TEXT)
 
 
@@ -56,8 +59,11 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
 
     if len(names) != 2:
         raise CommandError("explain needs two ends: antctl explain SRC DST:PORT")
+    values = {name: shlex.split(flags.pop(name.replace("_", "-"), "")) for name in reading.NAMES}
     if "from" in flags:
-        return _run_on_manifests(session, flags, names, form)
+        return _run_on_manifests(session, flags, names, form, values)
+    if any(values.values()):
+        raise CommandError("--exclude, --var, --pod-cidr and --service-cidr describe manifests: add --from")
     namespace = arguments.default_namespace(session, flags)
     members = peerclusters.Members(session, flags)
     source, target, spec = question.read(session, names[0], members.resolve(names[1], namespace), namespace)
@@ -84,18 +90,23 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     return write({**review, "notes": notes} if notes else review, form, lambda _: text)
 
 
-def _run_on_manifests(session: Session, flags: dict[str, str], names: list[str], form: str) -> str:
+def _run_on_manifests(
+    session: Session, flags: dict[str, str], names: list[str], form: str, values: dict[str, list[str]]
+) -> str:
     from antctl.explain import offline, printing
-    from antctl.repository import state
+    from antctl.repository import state, unknowns
 
     if unusable := [f"--{name}" for name in flags if name not in ("from", "namespace")]:
         raise CommandError(f"{unusable[0]} needs a cluster: leave out either it or --from")
     if "@" in names[1]:
         raise CommandError(f"{names[1]} is in another cluster: give its address, or leave out --from")
     namespace = flags.get("namespace") or state.default_namespace(session, offline=True)
-    manifests = state.load(session, shlex.split(flags["from"]), namespace)
-    review, notes = offline.review(manifests, names[0], names[1], namespace)
+    manifests = state.load(session, shlex.split(flags["from"]), namespace, reading.settings(**values))
+    doubts: list[unknowns.Unknown] = []
+    review, notes = offline.review(manifests, names[0], names[1], namespace, doubts)
     notes = [*review["status"].get("paths", [{}])[0].get("steps", ()), *notes]
-    return write(
-        {**review, "notes": notes}, form, lambda _: printing.explanation(review, names[1], {}, notes)
-    )
+    document = {**review, "notes": notes} | unknowns.document(doubts)
+    text = write(document, form, lambda _: printing.explanation(review, names[1], {}, notes))
+    if doubts:
+        raise CommandError(unknowns.notice(doubts), text)
+    return text

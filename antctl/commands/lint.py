@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Sequence
 from typing import Any
 
 import click
@@ -11,15 +12,18 @@ from antctl.api.mode import Mode
 from antctl.api.session import Session
 from antctl.cli import global_options, output_option, session_of
 from antctl.cli.registry import Spec
+from antctl.commands import reading
 from antctl.errors import CommandError
 from antctl.output import write
+from runtime.text import abbreviate
 
 FINDINGS = 2  # exit status
 FORMATS = ("table", "json", "yaml", "sarif")
 TEXT = """Find mistakes in network policies
 
-Reports dead rules, redundant policies, selectors that match nothing, conflicts of equal priority, and blocked
-DNS. The exit status is 0 without findings, 2 with findings, and 1 if the answer is not known."""
+Reports dead rules, redundant policies, selectors that match nothing, conflicts of equal priority, wrong or
+empty ports, and blocked DNS and Services. The exit status is 0 without findings, 2 with findings, and 1 if
+the answer is not known."""
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -44,6 +48,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             metavar="NAME",
             help="report only on this Namespace; with --from, the Namespace of manifests without one",
         ),
+        *reading.options(),
         output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
@@ -54,26 +59,36 @@ def build(spec: Spec, mode: Mode) -> click.Command:
     )
 
 
-def run(session: Session, origin: tuple[str, ...], namespace: str, output: str) -> int:
-    """Print the report, and return the number of findings."""
+def run(
+    session: Session, origin: tuple[str, ...], namespace: str, output: str, **options: Sequence[str]
+) -> int:
+    """Print the report, and return the number of findings. Raises CommandError."""
     from antctl.lint import printing
     from antctl.lint.report import report
-    from antctl.output.text import to_json, visible
-    from antctl.repository import cluster, state
+    from antctl.output.text import to_json
+    from antctl.repository import cluster, state, unknowns
 
     if output not in FORMATS:
         raise CommandError(f"unsupported format type: {output}; use one of {', '.join(FORMATS)}")
     try:
-        found = report(state.load(session, origin, namespace), "" if origin else namespace)
+        objects = state.load(session, origin, namespace, reading.settings(**options))
+        found = report(objects, "" if origin else namespace)
     except cluster.Forbidden as error:
         raise CommandError(
             f"{error}; nothing was checked, because lint needs to read the whole cluster: "
             "ask for that right, or lint your manifests with --from PATH"
         ) from None
-    for warning in found.warnings if output == "table" else ():
-        click.echo(f"({visible(warning)})", err=True)
+    doubts = [each for each in objects.unknowns if each.hides is unknowns.Hides.ANYTHING]
+    if creators := [each.subject for each in objects.unknowns if each.hides is unknowns.Hides.PODS]:
+        found.warnings.append(
+            f"the Pods that these objects may create were not checked: {abbreviate(creators)}"
+        )
+    reading.print_notes(found.warnings if output == "table" else ())
     if output == "sarif":
-        click.echo(to_json(printing.sarif(found)), nl=False)
+        found.warnings.extend(each.sentence for each in doubts)
+        text = to_json(printing.sarif(found))
     else:
-        click.echo(write(printing.document(found), output, lambda _: printing.text(found)), nl=False)
+        document = printing.document(found) | unknowns.document(doubts)
+        text = write(document, output, lambda _: printing.text(found))
+    reading.finish(text, bool(found.findings), doubts)
     return found.findings

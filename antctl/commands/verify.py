@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import click
@@ -10,6 +11,7 @@ from antctl.api.mode import Mode
 from antctl.api.session import Session
 from antctl.cli import global_options, output_option, session_of
 from antctl.cli.registry import Spec
+from antctl.commands import reading
 from antctl.errors import CommandError
 from antctl.output import write
 
@@ -53,6 +55,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             metavar="NAME",
             help="the Namespace of names without one; default: that of the kubeconfig's context",
         ),
+        *reading.options(),
         output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
@@ -64,31 +67,36 @@ def build(spec: Spec, mode: Mode) -> click.Command:
 
 
 def run(
-    session: Session, filename: tuple[str, ...], origin: tuple[str, ...], namespace: str, output: str
+    session: Session,
+    filename: tuple[str, ...],
+    origin: tuple[str, ...],
+    namespace: str,
+    output: str,
+    **options: Sequence[str],
 ) -> int:
     """Print the results, and return the exit status. Raises CommandError."""
-    from antctl.output.text import visible
-    from antctl.repository import cluster, state
+    from antctl.repository import cluster, state, unknowns
     from antctl.verify import checking, expectations, printing
     from antctl.verify.results import FAILED, UNKNOWN
 
     namespace = namespace or state.default_namespace(session, offline=bool(origin))
     suites = [expectations.read(each, namespace) for each in filename]
     try:
-        objects = state.load(session, origin, namespace)
+        objects = state.load(session, origin, namespace, reading.settings(**options))
     except cluster.Forbidden as error:
         raise CommandError(
             f"{error}; verify must read the Pods and policies of all Namespaces: "
             "ask for that access, or check your manifests with --from"
         ) from None
-    results = [result for each in suites for result in checking.check(objects, each, namespace)]
-    notes = list(dict.fromkeys(objects.notes))
-    for note in notes if output in ("table", "junit") else ():
-        click.echo(f"({visible(note)})", err=True)
+    doubts: dict[object, unknowns.Unknown] = {}
+    results = [result for each in suites for result in checking.check(objects, each, namespace, doubts)]
+    notes, listed = list(dict.fromkeys(objects.notes)), list(doubts.values())
+    reading.print_notes(notes if output in ("table", "junit") else ())
     if output == "junit":
         text = printing.junit(results)
     else:
-        text = write(printing.document(results, notes), output, lambda _: printing.table(results))
-    click.echo(text, nl=False)
+        document = printing.document(results, notes) | unknowns.document(listed)
+        text = write(document, output, lambda _: printing.table(results))
     statuses = {each.status for each in results}
+    reading.finish(text, FAILED in statuses, listed)
     return 2 if FAILED in statuses else 1 if UNKNOWN in statuses else 0

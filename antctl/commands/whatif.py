@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-import sys
+from collections.abc import Sequence
 from typing import Any
 
 import click
@@ -12,6 +12,7 @@ from antctl.api.mode import Mode
 from antctl.api.session import Session
 from antctl.cli import FORMATS, global_options, output_option, session_of
 from antctl.cli.registry import Spec
+from antctl.commands import reading
 from antctl.errors import CommandError
 from antctl.output import write
 
@@ -87,6 +88,7 @@ def build(spec: Spec, mode: Mode) -> click.Command:
             is_flag=True,
             help="report only TCP, UDP and SCTP between known Pods; a note counts the other changes",
         ),
+        *reading.options(),
         output_option(FORMATS),
         *global_options(),
         click.Argument(["words"], nargs=-1, metavar=""),
@@ -109,19 +111,20 @@ def run(
     replace: bool = False,
     pods_only: bool = False,
     prune: bool = False,
+    **options: Sequence[str],
 ) -> tuple[str, bool]:
     """Preview a change. Return the text to print, and whether any connection opens or closes."""
-    from antctl.output.text import visible
+    from antctl.repository import unknowns
     from antctl.whatif import printing
-    from antctl.whatif.preview import Request, preview
+    from antctl.whatif.preview import Request, evaluate
 
-    found, notes = preview(
-        session, Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune)
+    settings = reading.settings(**options)
+    found, notes, doubts = evaluate(
+        session,
+        Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune, settings),
     )
-    if output == "table":
-        for note in notes:
-            print(f"({visible(note)})", file=sys.stderr)
-    document = printing.changes_document(found.changes, found.pods, notes)
-    return write(document, output, lambda _: printing.changes_table(found.changes, found.pods)), bool(
-        found.changes
-    )
+    reading.print_notes(notes if output == "table" else ())
+    reading.finish("", True, doubts)
+    document = printing.changes_document(found.changes, found.pods, notes) | unknowns.document(doubts)
+    text = write(document, output, lambda _: printing.changes_table(found.changes, found.pods))
+    return text, bool(found.changes)

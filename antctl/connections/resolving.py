@@ -17,9 +17,11 @@ from antctl.errors import CommandError
 from antctl.repository.kinds import PODS, WORDS
 from antctl.repository.manifests import WORKLOADS
 from antctl.repository.state import Key, State
+from apis.addresses import to_bytes
 from apis.kubernetes.services import Service
 from computation.nonpod_members import node_addresses
 from computation.pods import ENDED
+from computation.reachability.ends import Address
 
 NODES, SERVICES, ENTITIES = WORDS["node"], WORDS["service"], WORDS["externalentity"]
 KINDS: Final = {
@@ -78,6 +80,9 @@ class Resolver:
             kind, keys = self._owners[ip][0].name, [self._owners[ip]]
             name = "/".join(filter(None, keys[0][1:]))
         elif ip:
+            version, number = Address.of(to_bytes(ip))
+            if any(v == version and a <= number <= b for v, a, b in self._state.settings.service_ranges):
+                raise CommandError(f"{ip} is the ClusterIP of a Service that is not known: name the Service")
             return Resolved(ip, [Member(port=ends.port_number(ip, port), ip=ip)])
         elif found := self._named(argument, "/" in word):
             kind, keys = found

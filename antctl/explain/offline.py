@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cached_property
 from typing import Final
 
 from antctl.connections import destination, ends
@@ -12,15 +13,21 @@ from antctl.connections.resolving import NODES, Member, Resolved, Resolver
 from antctl.errors import CommandError
 from antctl.explain import local
 from antctl.explain.local import DIRECTIONS, Path, Place
+from antctl.repository import references
 from antctl.repository.kinds import NAMESPACES, PODS, WORDS
 from antctl.repository.state import State
+from antctl.repository.unknowns import Hides, Unknown
 from apis.addresses import to_bytes
 from apis.kubernetes.services import Service
 from apis.labels import from_label_selector
+from computation.pods import pod_labels
+from computation.reachability import members
 from computation.reachability.ends import Address, End, Traffic
 from computation.reachability.explaining import OUTSIDE, Direction, Side, side
+from computation.reachability.labelmatching import LabelMatcher
 from computation.reachability.review import ALLOWED, UNKNOWN
 from computation.reachability.rules import INGRESS
+from computation.reachability.selectors import enforced_policies, uses_of
 from computation.steps import run
 
 LIMITS: Final = (
@@ -29,8 +36,13 @@ LIMITS: Final = (
 )
 
 
-def review(state: State, sender: str, receiver: str, namespace: str) -> tuple[Document, list[str]]:
-    """Return the review and the notes for the arguments SRC and DST:PORT. Raises CommandError."""
+def review(
+    state: State, sender: str, receiver: str, namespace: str, doubts: list[Unknown] | None = None
+) -> tuple[Document, list[str]]:
+    """Return the review and the notes for the arguments SRC and DST:PORT. Raises CommandError.
+
+    If unknowns could alter the verdict, it is Unknown, and they are added to ``doubts``.
+    """
     resolver = Resolver(state, namespace)
     name, port, protocol = destination.parse(receiver)
     if port is not None and protocol == "ICMP":
@@ -47,6 +59,9 @@ def review(state: State, sender: str, receiver: str, namespace: str) -> tuple[Do
         )
     explainer = _Explainer(state)
     spec, status = explainer.answer(source, target, protocol)
+    if found := explainer.doubts(source, target, status["verdict"]):
+        status.update(verdict=UNKNOWN, reason="it depends on input that is not understood")
+        (doubts if doubts is not None else []).extend(found)
     if resolver.warnings:
         status.setdefault("warnings", []).extend(sorted(resolver.warnings))
     if target.service:
@@ -62,24 +77,42 @@ class _Explainer:
     def __init__(self, state: State) -> None:
         self.notes = [LIMITS]
         self._state = state
-        self._graph = state.snapshot().graph
+        self._snapshot = state.snapshot()
+        self._graph = self._snapshot.graph
+        self._unlabeled: dict[str, bool] = {}  # Namespaces, and whether more policies may apply in them
+
+    def doubts(self, source: Resolved, target: Resolved, verdict: str) -> list[Unknown]:
+        """Return the unknowns that could alter the verdict that `answer` has given."""
+        ends = [[_model_member(each) for each in end.members] for end in (source, target)]
+        known = [*self._state.unknowns, *references.unresolved(self._state, self._snapshot)]
+        if target.service and not target.members:
+            home = target.service.key[0]
+            return [
+                each for each in known if each.hides is not Hides.NOTHING and each.namespace in ("", home)
+            ]
+        found = [each for each in known if each.concerns(*ends)]
+        return found + [
+            references.unlabeled(name, "policies select Namespaces by label")
+            for name, applies in self._unlabeled.items()
+            if applies or verdict == UNKNOWN
+        ]
 
     def answer(self, source: Resolved, target: Resolved, protocol: str) -> tuple[Document, Document]:
         """Return the spec and the status."""
         client = self._representative(source)
         start = self._place(client)
-        members = target.members if target.service else [self._representative(target, client)]
+        backends = target.members if target.service else [self._representative(target, client)]
         paths = [
             self._path(start, self._place(each), Traffic(protocol, each.port), target.service)
-            for each in members
+            for each in backends
         ]
         spec: Document = {"source": start.reference, "destination": {}, "protocol": protocol}
         if not paths:
             reason = f"no Pod in the manifests serves this port of {target.title}: add one with --from"
             return spec, {"verdict": UNKNOWN, **{way: _fixed(UNKNOWN, reason) for way in DIRECTIONS}}
         spec["destination"] = paths[0].destination.reference
-        if members[0].port:
-            spec["port"] = members[0].port
+        if backends[0].port:
+            spec["port"] = backends[0].port
         status = local.Reviewer(self._graph, self._add_locations).status(paths)
         subjects = [(start, "egress"), *((each.destination, "ingress") for each in paths)]
         if warnings := sorted({text for each in subjects for text in self._ignored_sections(*each)}):
@@ -119,12 +152,24 @@ class _Explainer:
         spec = self._state.objects[PODS, namespace, name].spec
         if not spec.host_network and (place := local.pod(self._graph, namespace, name)):
             if (NAMESPACES, "", namespace) not in self._state.objects:
-                self.notes.append(
-                    f"Namespace {namespace} has no manifest: its name is taken to be its only label"
-                )
-            return place
+                place = place.with_end(self._with_any_namespace_labels(place.side.end, namespace, name))
+            return place.with_end(place.side.end._replace(ranges=self._state.settings.pod_ranges))
         self.notes.append(f"Pod {namespace}/{name} uses the network of its Node: policies see the Node")
         return self._node(spec.node_name or f"of {namespace}/{name}")
+
+    def _with_any_namespace_labels(self, end: End, namespace: str, name: str) -> End:
+        """Add the groups that a Pod may be in, because its Namespace has no manifest."""
+        labels = tuple(pod_labels(self._snapshot.pods[namespace, name]).items())
+        member = members.Member(members.POD, namespace, name, labels=labels)
+        found = self._matcher.with_groups(end, member, False, True)
+        if found.possible_groups or found.possible_targets:
+            self._unlabeled[namespace] = self._unlabeled.get(namespace) or bool(found.possible_targets)
+        return end._replace(possible_groups=found.possible_groups, groups=found.groups)
+
+    @cached_property
+    def _matcher(self) -> LabelMatcher:
+        uses = (use for policy in enforced_policies(self._graph) for use in uses_of(self._graph, policy))
+        return LabelMatcher(uses, self._snapshot.namespaces, self._snapshot.undefined_namespaces)
 
     def _node(self, name: str) -> Place:
         endpoint = self._graph.node(name)
@@ -207,6 +252,10 @@ class _Explainer:
                     f"{self._state.location(key, ('spec', section))}: the {section} section of NetworkPolicy "
                     f"{key[1]}/{key[2]} has no effect: add {section.capitalize()} to its spec.policyTypes"
                 )
+
+
+def _model_member(member: Member) -> members.Member:
+    return members.Member(member.key[0].name, *member.key[1:]) if member.key else members.OTHER_ADDRESSES
 
 
 def _fixed(verdict: str, reason: str) -> Document:

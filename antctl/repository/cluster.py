@@ -9,8 +9,10 @@ from antctl.api.controller import GATES_PATH
 from antctl.api.session import Session, refusal
 from antctl.errors import CommandError
 from antctl.output import decode
+from antctl.repository import merge
 from antctl.repository.kinds import KINDS, Kind
 from antctl.repository.manifests import Entry
+from antctl.repository.unknowns import InputError, essence
 from client.resources import Resource
 from runtime.features import FeatureGates
 from runtime.manifestfiles import Document
@@ -94,6 +96,23 @@ def stored_object(session: Session, entry: Entry) -> Document | None:
     return next((header | each for each in found.get("items", [found]) or ()), None)
 
 
+def is_applied(session: Session, manifest: Document, namespace: str, *, replacing: bool) -> bool:
+    """Return whether the cluster has a manifest's object, and applying it would keep its `essence`."""
+    group, _, version = str(manifest["apiVersion"]).rpartition("/")
+    metadata = manifest.get("metadata") or {}
+    served = session.request(f"/apis/{group}/{version}" if group else f"/api/{version}")
+    for each in decode(served.body).get("resources") or () if served.status == 200 else ():
+        if each["kind"] == manifest["kind"] and "/" not in each["name"] and metadata.get("name"):
+            home = str(metadata.get("namespace") or namespace) if each["namespaced"] else ""
+            answer = session.request(Resource(group, version, each["name"]).path(str(metadata["name"]), home))
+            if answer.status != 200:
+                return False
+            stored = decode(answer.body)
+            written = manifest if replacing else merge.merged(merge.last_applied(stored), manifest, stored)
+            return essence(merge.with_defaults(written)) == essence(merge.with_defaults(stored))
+    return False
+
+
 def check_admission(session: Session, entry: Entry, document: Document, stored: Document | None) -> None:
     """Write an object as a dry run. Raises CommandError if it is rejected, unless by authorization."""
     resource, namespace, name = entry.identity
@@ -105,6 +124,6 @@ def check_admission(session: Session, entry: Entry, document: Document, stored: 
         path, query, method="PUT" if stored else "POST", body={**document, "metadata": metadata}
     )
     if answer.status in (400, 422):
-        raise CommandError(f"{entry} would be rejected: {refusal(path, answer)}; correct it")
+        raise InputError(f"{entry} would be rejected: {refusal(path, answer)}; correct it")
     if answer.status == 403 and any(text in answer.body for text in _ADMISSION_MESSAGES):
-        raise CommandError(f"{entry} would be rejected: {refusal(path, answer)}")
+        raise InputError(f"{entry} would be rejected: {refusal(path, answer)}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
@@ -12,16 +12,20 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from antctl.errors import CommandError
-from antctl.repository import merge
+from antctl.repository import merge, operators
 from antctl.repository.kinds import BY_NAME, KINDS, NAMESPACES, WORDS, Kind
 from antctl.repository.reader import Manifest
+from antctl.repository.services import routing_of
+from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.sources import Source, place
+from antctl.repository.unknowns import Hides, InputError, Unknown, essence, invalid, listing, subject_of
 from apis.antrea import externalnodes
 from client.resources import Resource
 from computation.admission.manifests import Admission
 from computation.whatif import validation
 from runtime.locations import FieldPath, field_path
 from runtime.manifestfiles import Document
+from runtime.text import abbreviate
 
 Identity = tuple[Resource, str, str]  # resource, namespace, name
 
@@ -30,6 +34,7 @@ WORKLOADS: Final = {
     **dict.fromkeys(("Job", "CronJob"), "batch/v1"),
     "ReplicationController": "v1",
 }
+_KINDS_IN_NOTE: Final = 8
 _EXTERNAL_NODE: Final = "ExternalNode", externalnodes.API_VERSION
 _COMPARED: Final = [
     _EXTERNAL_NODE,
@@ -48,11 +53,6 @@ _SKIPPED: Final = {
     "crd.antrea.io": "AntreaAgentInfo AntreaControllerInfo AntreaNodeConfig BGPPolicy Egress ExternalIPPool "
     "FlowExporterDestination IPPool NodeLatencyMonitor PacketCapture SupportBundleCollection "
     "Traceflow TrafficControl",
-}
-_OTHER_PLUGINS: Final = {
-    "projectcalico.org": "Calico",
-    "crd.projectcalico.org": "Calico",
-    "cilium.io": "Cilium",
 }
 
 
@@ -73,42 +73,90 @@ class Entry(NamedTuple):
         return f"{place(self.source, path)}: {self.document['kind']} {self.identity[2]}"
 
 
-def entries(manifests: Iterable[Manifest], namespace: str, notes: list[str]) -> Iterator[Entry]:
-    """Yield the relevant objects. ``namespace`` is for objects that name none. Raises CommandError."""
-    seen: dict[Identity, Entry] = {}
+def entries(
+    manifests: Iterable[Manifest],
+    namespace: str,
+    notes: list[str],
+    unknowns: list[Unknown] | None = None,
+    settings: Settings = DEFAULTS,
+) -> Iterator[Entry]:
+    """Yield the relevant objects. ``namespace`` is for objects that name none.
+
+    Adds what is not understood to ``unknowns``. Without that list, raises CommandError for it at the end.
+    """
+    problems = [] if unknowns is None else unknowns
+    definitions: dict[tuple[Identity, bool], list[Entry]] = {}
     skipped: Counter[str] = Counter()
+    excluded = 0
     for source, document in manifests:
-        entry = _entry(source, document, namespace)
+        if settings.excluded and settings.excludes(subject_of(document)):
+            excluded += 1
+            continue
+        try:
+            entry = _entry(source, document, namespace)
+        except InputError as error:
+            problems.append(invalid(document, error))
+            continue
         if entry is None:
             skipped[str(document["kind"])] += 1
-        elif (first := seen.setdefault(entry.identity, entry)) is entry:
-            yield entry
-        elif first.derived != entry.derived:  # the controller overwrites the entity of an ExternalNode
-            yield first if first.derived else entry
+            problems += filter(None, [operators.hidden_by(source, document)])
+        elif settings.excluded and settings.excludes(subject_of(entry.document)):
+            excluded += 1
         else:
-            check_same_kustomization(first, entry)
-            if first.document != entry.document:
-                raise CommandError(
-                    f"{entry} is also defined, differently, in {place(first.source)}: "
-                    "remove one, or name only the file or kustomize overlay that you apply"
-                )
+            definitions.setdefault((entry.identity, entry.derived), []).append(entry)
+    for (identity, derived), some in definitions.items():
+        problems += filter(None, [_conflict(some)] if len(some) > 1 else ())
+        if derived or (identity, True) not in definitions:  # the controller overwrites a node's entity
+            yield some[0]
     if skipped:
-        counts = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
-        notes.append(f"skipped objects of kinds that are not analyzed: {counts}")
+        counts = [f"{count} {kind}" for kind, count in sorted(skipped.items(), key=lambda each: -each[1])]
+        notes.append(f"skipped objects of kinds that are not analyzed: {abbreviate(counts, _KINDS_IN_NOTE)}")
+    if excluded:
+        notes.append(f"objects that --exclude leaves out: {excluded}")
+    if unknowns is None and (refused := [each for each in problems if each.hides is Hides.ANYTHING]):
+        raise CommandError(listing(refused))
 
 
-def check_same_kustomization(first: Entry, second: Entry) -> None:
-    """Raise CommandError if one object comes from two kustomizations, neither of which the user named.
+def _conflict(definitions: Sequence[Entry]) -> Unknown | None:
+    """Return an unknown if the definitions of one object leave open what is applied."""
+    first, *others = definitions
+    inputs = tuple(each.document for each in definitions)
+    if found := next(filter(None, (alternatives(first, each) for each in others)), None):
+        return found._replace(inputs=inputs, digest=repr(sorted(map(_subfolder, definitions))))
+    meaning = essence(first.document)
+    for each in others:
+        if essence(each.document) != meaning:
+            return Unknown(
+                subject_of(each.document),
+                f"{each} is also defined, differently, in {place(first.source)}",
+                "remove one, or name only the file or kustomize overlay that you apply",
+                namespace=each.identity[2] if each.kind is NAMESPACES else each.identity[1],
+                inputs=inputs,
+                invalid=True,
+            )
+    return None
+
+
+def alternatives(first: Entry, second: Entry) -> Unknown | None:
+    """Return an unknown if one object comes from two kustomizations, neither of which the user named.
 
     They are alternative overlays, or a base that an overlay starts or ceases to list. To assume that both are
     applied would hide a change. Independent applications often repeat their Namespace, so that is accepted.
     """
-    subfolders = {each.source.subfolder for each in (first, second) if isinstance(each.source, Source)}
-    if len(subfolders - {""}) > 1 and first.kind is not NAMESPACES:
-        raise CommandError(
-            f"{second} is built by both {first.source} and {second.source}: "
-            "name the kustomization that you apply instead of the folder above it"
-        )
+    if len({_subfolder(first), _subfolder(second)} - {""}) < 2 or first.kind is NAMESPACES:
+        return None
+    subject = subject_of(second.document)
+    return Unknown(
+        subject,
+        f"{subject} is built by both {first.source} and {second.source}",
+        "name the kustomization or cluster that you apply instead of the folder above it",
+        invalid=True,
+        source=second.source,
+    )
+
+
+def _subfolder(entry: Entry) -> str:
+    return entry.source.subfolder if isinstance(entry.source, Source) else ""
 
 
 def _entry(source: str, document: Document, namespace: str) -> Entry | None:
@@ -119,14 +167,14 @@ def _entry(source: str, document: Document, namespace: str) -> Entry | None:
     if (written, api_version) not in _COMPARED:
         if reason := _rejection(written, group):
             subject = f"{written} {name}" if name else written
-            raise CommandError(f"{place(source, ['kind'])}: {subject} of {api_version} {reason}")
+            raise InputError(f"{place(source, ['kind'])}: {subject} of {api_version} {reason}")
         if not _is_custom_workload(document):
             return None
     if not name:
-        raise CommandError(f"{place(source, ['metadata'])}: a {written} has no metadata.name: give it one")
+        raise InputError(f"{place(source, ['metadata'])}: a {written} has no metadata.name: give it one")
     if not isinstance(name, str):
         where = place(source, ["metadata", "name"])
-        raise CommandError(f"{where}: the name {name} of a {written} is not a string: put it in quotes")
+        raise InputError(f"{where}: the name {name} of a {written} is not a string: put it in quotes")
     kind = BY_NAME.get((group, written))
     metadata.update(name=name, namespace=metadata.get("namespace") or namespace)
     if kind is not None and not kind.namespaced:
@@ -135,7 +183,7 @@ def _entry(source: str, document: Document, namespace: str) -> Entry | None:
     identity = resource, metadata.get("namespace", ""), name
     entry = Entry(source, {**document, "metadata": metadata}, identity, kind)
     if problem := _manifest_problem(entry.document):
-        raise CommandError(f"{entry.at(*faulty_field(entry.document, _manifest_problem))} {problem}")
+        raise InputError(f"{entry.at(*faulty_field(entry.document, _manifest_problem))} {problem}")
     return _external_entity(entry) if (written, api_version) == _EXTERNAL_NODE else entry
 
 
@@ -144,9 +192,9 @@ def _external_entity(entry: Entry) -> Entry:
     try:
         node = msgspec.convert(merge.with_defaults(entry.document), externalnodes.ExternalNode)
     except msgspec.ValidationError as error:
-        raise CommandError(f"{entry}: {error}: correct it") from None
+        raise InputError(f"{entry}: {error}: correct it") from None
     if not node.interface.addresses:
-        raise CommandError(f"{entry.at('spec')} has no valid address: write one into spec.interfaces[0].ips")
+        raise InputError(f"{entry.at('spec')} has no valid address: write one into spec.interfaces[0].ips")
     kind, namespace = WORDS["externalentity"], node.metadata.namespace
     document = externalnodes.entity_of(node)
     document["metadata"]["namespace"] = namespace
@@ -186,11 +234,8 @@ def faulty_field(value: Any, problem: Callable[[Any], object]) -> FieldPath:
 @lru_cache(maxsize=256)
 def _rejection(kind: str, group: str) -> str:
     """Return why an unknown kind cannot be skipped, with the remedy, or "" if it can."""
-    if group in _OTHER_PLUGINS and kind.lower().endswith("networkpolicy"):
-        return (
-            f"is a {_OTHER_PLUGINS[group]} policy, which Antrea does not enforce: "
-            "rewrite it as a Kubernetes or Antrea policy, or leave it out"
-        )
+    if group in operators.OTHER_PLUGINS:
+        return ""
     if group == "kustomize.config.k8s.io":
         return "is not built: save it as kustomization.yaml, and name its folder"
     remedy = _misspelling(kind, group)
@@ -227,17 +272,21 @@ def decode(entry: Entry, kind: Kind, document: Document, path: FieldPath = ()) -
     value, problem = _decode(kind, document)
     if problem:
         field = faulty_field(document, lambda part: _decode(kind, part)[1])
-        raise CommandError(entry.at(*path, *field) + problem)
+        raise InputError(entry.at(*path, *field) + problem)
     return value
 
 
 def _decode(kind: Kind, document: Document) -> tuple[Any, str]:
     """Return the struct, and the end of an error message if the document is invalid."""
     try:
-        value = kind.codec.object(msgspec.json.encode(document))
+        encoded = msgspec.json.encode(document)
+        value = kind.codec.object(encoded)
+        routing = routing_of(document) if kind.name == "Service" else None
     except msgspec.ValidationError as error:
         return None, f": {error}: correct it"
     problem = next(validation.policy_problems(document, value), "") if kind.strict else ""
+    if b"${" in encoded and b"${" in msgspec.json.encode([value, routing and routing.routes]):
+        problem = "has a variable in a field that affects connections"
     return value, problem and f" {problem}"
 
 

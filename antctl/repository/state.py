@@ -12,15 +12,15 @@ from msgspec.structs import replace
 from antctl.api.controller import GATES_PATH
 from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.repository import cluster, manifests, merge
+from antctl.repository import cluster, manifests, merge, reader
 from antctl.repository.cluster import PAGE
 from antctl.repository.kinds import BY_SOURCE_TYPE, KINDS, PODS, WORDS, Kind
 from antctl.repository.manifests import Entry, Identity
 from antctl.repository.reader import read
 from antctl.repository.services import routing_of
-from antctl.repository.settings import DEFAULTS
+from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.sources import Source
-from antctl.repository.unknowns import Unknown
+from antctl.repository.unknowns import InputError, Unknown, invalid, refuse_invalid, subject_of
 from antctl.repository.workloads import TEMPLATES, PodIndex, controller_of, template_metadata
 from antctl.repository.workloads import read as read_workload
 from apis.kubernetes.core import Pod
@@ -78,16 +78,17 @@ class State:
         self.drafts: set[Key] = set()  # the objects whose spec no cluster is known to have accepted
         self.settings = DEFAULTS
         self.unknowns: list[Unknown] = []
+        self.inherited: set[Key] = set()  # the drafts of the state that a change starts from
         self.validating = False  # whether `snapshot` calls `validate`; not before a change, which may repair
         self._workloads: dict[Key, Entry] = {}  # the reverse of ``replicas``
         self._listed: dict[tuple[Resource, str], dict[str, Document]] = {}  # by Namespace, then name
 
     def copy(self) -> State:
-        """Return a copy to apply a change to, without the notes and the objects' source files."""
+        """Return a copy to apply a change to, without the notes, unknowns and source files."""
         other = State(self.objects, off=self.off)
         other.session, other.applied, other.replicas = self.session, dict(self.applied), dict(self.replicas)
         other.entries, other._workloads = dict(self.entries), dict(self._workloads)
-        other.drafts, other.settings = set(self.drafts), self.settings
+        other.drafts, other.inherited, other.settings = set(self.drafts), self.inherited, self.settings
         return other
 
     def put(self, kind: Kind, value: Any, source: str) -> Key:
@@ -182,47 +183,62 @@ class State:
         return {key: declared_ports(pod) for key, pod in self.pods().items()}
 
     def validate(self) -> None:
-        """Raise CommandError for a draft that a cluster would reject. For other manifests, add a note."""
+        """Raise CommandError with all input errors, including the drafts that a cluster would reject.
+
+        An inherited draft becomes an unknown instead, and any other manifest gets a note.
+        """
         admission = Admission(self.objects.values())
+        reported = {each.subject for each in self.unknowns if each.invalid}
         for identity, entry in self.entries.items():
             if entry.kind is None or (key := (entry.kind, *identity[1:])) not in self.objects:
                 continue
-            if error := manifests.admission_error(
-                admission, entry, self.document(identity), self.objects[key]
-            ):
-                if key in self.drafts:
-                    raise CommandError(error)
+            error = manifests.admission_error(admission, entry, self.document(identity), self.objects[key])
+            if error and key not in self.drafts and key not in self.inherited:
                 self.notes.append(error)
+            elif error and subject_of(entry.document) not in reported:
+                self.unknowns.append(invalid(entry.document, error)._replace(invalid=key in self.drafts))
+        refuse_invalid(self.unknowns)
 
     def snapshot(self) -> Snapshot:
-        """Compute the policies. Raises CommandError for a malformed object from a file."""
+        """Compute the policies. Raises CommandError with all input errors."""
         found = Snapshot(self.objects.values())
         for key, value in self.objects.items() if found.malformed else ():
             if error := found.malformed.get(key_of(value)):
                 if key in self.sources:
                     where = self.location(key, field_path(error.field)) or self.sources[key]
-                    raise CommandError(f"{where}: {error.summary}: correct it, or leave it out")
-                self.notes.append(str(error))
+                    text = f"{where}: {error.summary}: correct it, or leave it out"
+                    self.unknowns.append(Unknown(self.subject(key), text, invalid=True))
+                else:
+                    self.notes.append(str(error))
         if self.validating:
             self.validate()
+        refuse_invalid(self.unknowns)
         self.notes = list(dict.fromkeys(self.notes + found.warnings))
         return found
+
+    @staticmethod
+    def subject(key: Key) -> str:
+        return "/".join(filter(None, (key[0].name, *key[1:])))
 
     def graph(self) -> Graph:
         return self.snapshot().graph
 
 
-def load(session: Session, paths: Sequence[str], namespace: str = "") -> State:
+def load(session: Session, paths: Sequence[str], namespace: str = "", settings: Settings = DEFAULTS) -> State:
     """Read the manifests at ``paths`` or, without any, the cluster. Raises CommandError.
 
     ``namespace`` is for manifests that name none; by default, it is that of the kubeconfig's context.
     """
     if namespace and not NAMESPACE.fullmatch(namespace):
         raise CommandError(f"{namespace!r} is not a valid Namespace name: correct -n")
-    if not paths:
-        return of_cluster(session)
-    state = of_files(*paths, namespace=namespace or default_namespace(session, offline=True))
-    state.validating = True
+    if paths:
+        state = of_manifests(paths, namespace or default_namespace(session, offline=True), settings)
+        state.validating = True
+    else:
+        state = of_cluster(session)
+        state.settings = settings
+    if any(each.invalid for each in state.unknowns):
+        state.snapshot()  # which reports them together with those that it finds
     return state
 
 
@@ -251,27 +267,44 @@ def of_cluster(session: Session) -> State:
 
 def of_files(*paths: str, namespace: str = "default") -> State:
     """Read files and folders as if they were applied to an empty cluster. Raises CommandError."""
+    state = of_manifests(paths, namespace, DEFAULTS)
+    refuse_invalid(state.unknowns)
+    return state
+
+
+def read_entries(
+    paths: Sequence[str], namespace: str, settings: Settings, notes: list[str]
+) -> tuple[list[Entry], list[Unknown]]:
+    """Return the relevant objects that some paths deploy, and what is not understood. Raises CommandError."""
+    found, unknowns = reader.scan(paths, settings, notes)
+    return list(manifests.entries(found, namespace, notes, unknowns, settings)), unknowns
+
+
+def of_manifests(paths: Sequence[str], namespace: str, settings: Settings) -> State:
+    """Do the work of `of_files`, but keep input errors in ``unknowns``. Raises CommandError."""
     state = State({})
-    found = [
-        each for path in paths for each in manifests.entries(read(path, state.notes), namespace, state.notes)
-    ]
-    if not found:
+    state.settings = settings
+    found, state.unknowns = read_entries(paths, namespace, settings, state.notes)
+    if not found and not state.unknowns:
         raise CommandError(f"{' with '.join(paths)} has no policy, Pod or workload: name their manifests")
     running: PodIndex | None = None
     for entry in sorted(found, key=lambda each: each.kind is None):  # Pods come before their workloads
-        state.entries[entry.identity] = entry
         stored = merge.with_defaults(entry.document)
         exported = "resourceVersion" in stored["metadata"]
-        state.applied[entry.identity] = merge.last_applied(stored) if exported else entry.document, stored
-        if entry.kind is not None:
-            key = state.put(entry.kind, manifests.decode(entry, entry.kind, stored), entry.source)
-            if not exported:
-                state.drafts.add(key)
+        try:
+            if entry.kind is not None:
+                key = state.put(entry.kind, manifests.decode(entry, entry.kind, stored), entry.source)
+                state.drafts.update(() if exported else [key])
+            else:
+                workload = read_workload(entry, stored)
+                running = running or PodIndex(state.pods().values())
+                if not exported or not running.owned_by(workload):
+                    state.set_replicas(entry, workload.pods())
+        except InputError as error:
+            state.unknowns.append(invalid(entry.document, error))
             continue
-        workload = read_workload(entry, stored)
-        running = running or PodIndex(state.pods().values())
-        if not exported or not running.owned_by(workload):
-            state.set_replicas(entry, workload.pods())
+        state.entries[entry.identity] = entry
+        state.applied[entry.identity] = merge.last_applied(stored) if exported else entry.document, stored
     return state
 
 

@@ -4,18 +4,25 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 from antctl.errors import CommandError
 from antctl.output.text import inline
+from antctl.repository.sources import place
+from computation.reachability.members import ADDRESSES, Member
 from runtime.manifestfiles import Document
+from runtime.text import abbreviate
 
 MAX_LISTED: Final = 10  # unknowns with the same remedy; invalid input is always listed in full
+VARIABLE: Final = re.compile(r"\$\{(\w+)")
 _IMAGE_FIELD: Final = re.compile(r"tag|digest|(image|.*Image)(s|Name|Tag|Digest)?")
 _QUANTITIES: Final = frozenset({"limits", "requests"})
+
+
+Pods = frozenset[tuple[str, str]] | None  # None if not even a stand-in is affected
 
 
 class Hides(Enum):
@@ -32,7 +39,7 @@ class Unknown(NamedTuple):
     ``subject`` is a relative path or KIND/NAMESPACE/NAME. It is the same in every checkout of a repository,
     and ``--exclude`` matches it. ``text`` starts with the file and line, and says what is not known.
     ``remedy`` is the same for all unknowns of a kind, so that they are listed together; it is empty if
-    ``text`` ends with one. A cluster would reject input that is ``invalid``.
+    ``text`` ends with one. Input that is ``invalid`` is a mistake.
 
     Its content is the same in two checkouts if the objects in ``inputs`` and the ``digest`` of its files are.
     """
@@ -45,11 +52,51 @@ class Unknown(NamedTuple):
     inputs: tuple[Document, ...] = ()
     digest: str = ""
     invalid: bool = False
+    source: str = ""  # if set, its file and line precede ``text``; finding them may take a build
+    pods: tuple[Pods, Pods] | None = None  # the only known sources and destinations that it can affect
+    peer_namespace: str = ""  # the only one in which the other end of an affected connection can be
+
+    @property
+    def located(self) -> str:
+        return f"{place(self.source)}: {self.text}" if self.source else self.text
+
+    @property
+    def sentence(self) -> str:
+        return ": ".join(filter(None, (self.located, self.remedy)))
+
+    def concerns(self, sources: Collection[Member], destinations: Collection[Member]) -> bool:
+        """Return whether hidden policies could decide a connection between the members."""
+
+        def is_affected(member: Member, side: int) -> bool:
+            if self.pods is not None and (member.is_known_pod or self.pods[side] is None):
+                return member[1:3] in (self.pods[side] or ())
+            return _may_be_in(member, self.namespace) and (self.pods is None or member.kind != ADDRESSES)
+
+        return self.hides is Hides.ANYTHING and any(
+            any(is_affected(each, side) for each in own)
+            and any(_may_be_in(each, self.peer_namespace) for each in peers)
+            for side, (own, peers) in enumerate(((sources, destinations), (destinations, sources)))
+        )
 
     @property
     def version(self) -> tuple[str, str]:
         """A value that changes when the hidden Pods or policies may."""
         return self.subject, fingerprint([self.digest, *map(essence, self.inputs)])
+
+
+class InputError(CommandError):
+    """One object is invalid. The others can still be read."""
+
+
+def invalid(document: Document, error: object) -> Unknown:
+    """Return the unknown for an object with an error."""
+    names = sorted(set(VARIABLE.findall(repr(essence(document)) + subject_of(document))))
+    hint = f"; to give a value to {abbreviate(names)}, use --var NAME=VALUE" if names else ""
+    return Unknown(subject_of(document), f"{error}{hint}", inputs=(document,), invalid=True)
+
+
+def _may_be_in(member: Member, namespace: str) -> bool:
+    return namespace in ("", member.namespace) or member.namespace.startswith("{")
 
 
 def subject_of(document: Document) -> str:
@@ -73,11 +120,17 @@ def _sorted(value: Any) -> Any:
 def essence(document: Document) -> Document:
     """Return an object without the fields that are taken to change no Pod's labels or ports, and no policy.
 
-    These are its status and annotations, container images, and requests and limits of resources.
+    These are its status, others' annotations, container images, and requests and limits of resources.
     """
-    labels = (document.get("metadata") or {}).get("labels")
+    metadata = document.get("metadata") or {}
+    annotations = metadata.get("annotations")
+    ours = annotations.items() if isinstance(annotations, dict) else ()
     body = {name: each for name, each in document.items() if name not in ("apiVersion", "metadata", "status")}
-    return {"labels": labels or {}, **_without_images(body)}
+    return {
+        "labels": metadata.get("labels") or {},
+        "annotations": {name: text for name, text in ours if "antrea.io/" in str(name)},
+        **_without_images(body),
+    }
 
 
 def _without_images(value: Any) -> Any:
@@ -85,7 +138,11 @@ def _without_images(value: Any) -> Any:
         return list(map(_without_images, value))
     if not isinstance(value, dict):
         return value
-    return {name: _without_images(each) for name, each in value.items() if not _is_image_or_size(name, each)}
+    return {
+        name: each if str(name).lower().endswith(("labels", "selector")) else _without_images(each)
+        for name, each in value.items()
+        if not _is_image_or_size(name, each)
+    }
 
 
 def _is_image_or_size(name: object, value: Any) -> bool:
@@ -96,22 +153,31 @@ def _is_image_or_size(name: object, value: Any) -> bool:
 
 def listing(unknowns: Iterable[Unknown]) -> str:
     """Return one line for each unknown, followed by the remedy that it shares with others."""
-    groups: dict[str, dict[str, None]] = {}
+    groups: dict[str, dict[tuple[str, str], Unknown]] = {}
     for each in unknowns:
-        groups.setdefault(each.remedy, {})[inline(each.text)] = None
+        groups.setdefault(each.remedy, {})[each.subject, each.text] = each
     lines: list[str] = []
-    for remedy, (*texts,) in sorted(groups.items(), key=lambda group: bool(group[0])):
-        if not remedy:
-            lines += texts
-        elif len(texts) == 1:
-            lines.append(f"{texts[0]}: {remedy}")
+    for remedy in sorted(groups, key=bool):
+        group = list(groups[remedy].values())
+        if not remedy or len(group) == 1:
+            lines += (each.sentence for each in group)
         else:
-            more = f"and {len(texts) - MAX_LISTED} more. " if len(texts) > MAX_LISTED else ""
-            lines += [*texts[:MAX_LISTED], f"  {more}For each of these, {remedy}"]
-    return "\n".join(lines)
+            more = f"and {len(group) - MAX_LISTED} more. " if len(group) > MAX_LISTED else ""
+            lines += [*(each.located for each in group[:MAX_LISTED]), f"  {more}For each of these, {remedy}"]
+    return "\n".join(map(inline, lines))
+
+
+def document(unknowns: Sequence[Unknown]) -> Document:
+    """Return the key that lists all unknowns in JSON and YAML output, if there are any."""
+    listed = [{"subject": each.subject, "message": each.sentence} for each in unknowns]
+    return {"unknowns": listed} if listed else {}
+
+
+def notice(unknowns: Iterable[Unknown]) -> str:
+    return f"the answer depends on input that is not understood:\n{listing(unknowns)}"
 
 
 def refuse_invalid(unknowns: Sequence[Unknown]) -> None:
     """Raise CommandError with all input errors, if there is one."""
-    if invalid := [each for each in unknowns if each.invalid]:
-        raise CommandError(listing(invalid))
+    if errors := [each for each in unknowns if each.invalid]:
+        raise CommandError(listing(errors))

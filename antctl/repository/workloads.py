@@ -10,9 +10,9 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from antctl.errors import CommandError
 from antctl.repository.kinds import PODS
 from antctl.repository.manifests import WORKLOADS, Entry, Identity, decode, resource_of
+from antctl.repository.unknowns import InputError
 from apis.kubernetes.core import Container, Pod
 from apis.labels import LabelSelector, Selector, SelectorError, from_label_selector
 from runtime.manifestfiles import Document
@@ -86,26 +86,26 @@ def read(entry: Entry, document: Document) -> Workload:
             pod_spec = {"serviceAccountName": pod_spec.get("serviceAccount", ""), **pod_spec}
             pod = decode(entry, PODS, {**template, "spec": pod_spec}, (*path, "template"))
         case _:
-            raise CommandError(f"{entry} has no template of Pods with containers: {_FRAGMENT}")
+            raise InputError(f"{entry} has no template of Pods with containers: {_FRAGMENT}")
     _, pod.metadata.namespace, pod.metadata.name = entry.identity
     labels = pod.metadata.labels or {}
     if kind == "Job":
         labels |= dict.fromkeys(("job-name", "batch.kubernetes.io/job-name"), pod.metadata.name)
         pod.metadata.labels = labels
     elif not labels and kind != "CronJob":
-        raise CommandError(f"{entry.at(*path, 'template')} has no labels in its Pod template: {_FRAGMENT}")
+        raise InputError(f"{entry.at(*path, 'template')} has no labels in its Pod template: {_FRAGMENT}")
     written = spec.get("selector") or {"matchLabels": labels}
     if kind == "ReplicationController":
         written = {"matchLabels": spec.get("selector") or labels}
     try:
         selector = from_label_selector(msgspec.convert(written, LabelSelector))
     except (msgspec.ValidationError, SelectorError) as error:
-        raise CommandError(f"{entry.at(*path, 'selector')}: {error}: correct spec.selector") from None
+        raise InputError(f"{entry.at(*path, 'selector')}: {error}: correct spec.selector") from None
     replicas = spec.get("replicas", 2 if kind == "DaemonSet" else 1)
     if type(replicas) is not int or replicas < 0:
-        raise CommandError(f"{entry.at(*path, 'replicas')} has {replicas!r} replicas: write a number from 0")
+        raise InputError(f"{entry.at(*path, 'replicas')} has {replicas!r} replicas: write a number from 0")
     if selector is None or not selector.matches(labels):
-        raise CommandError(
+        raise InputError(
             f"{entry.at(*path, 'selector')} has a selector that does not match its Pod template: "
             "correct the labels"
         )

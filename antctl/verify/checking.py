@@ -7,7 +7,9 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
+from antctl.output.text import inline
 from antctl.repository.state import State
+from antctl.repository.unknowns import Hides, Unknown, notice
 from antctl.verify.expectations import CIDR_KEYS, Expectation, Side, Suite
 from antctl.verify.results import FAILED, PASSED, UNKNOWN, Result, describe
 from antctl.verify.selecting import UNNAMED, Catalog, Selection, address_of
@@ -16,9 +18,19 @@ from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, Member
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS
-from computation.reachability.sets import ALL, ConnectionSet, Dimension, TooComplex, union
+from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, TooComplex, union
+from runtime.text import abbreviate
 
 _OWN_NODE: Final = "a Node always reaches its own Pods; this counts only if 'from' names a Pod's known Node"
+_HOST_NETWORK: Final = (
+    "hostNetwork takes {} out of the policies for Pods: list such Pods under 'except', "
+    "and check their Nodes by CIDR"
+)
+_ENDPOINTS: Final = (
+    "the Service's endpoints are not known: name their addresses, or use antctl explain on a cluster"
+)
+
+Doubts = dict[object, Unknown]  # by any key that tells them apart
 
 
 class _Pair(NamedTuple):
@@ -30,12 +42,15 @@ class _Pair(NamedTuple):
     broken: ConnectionSet
 
 
-def check(state: State, suite: Suite, namespace: str) -> list[Result]:
-    """Return a result for each expectation. Raises CommandError with all those that match nothing."""
+def check(state: State, suite: Suite, namespace: str, doubts: Doubts | None = None) -> list[Result]:
+    """Return a result for each expectation. Raises CommandError with all those that match nothing.
+
+    The unknowns that leave a result open are added to ``doubts``.
+    """
     results, errors = [], []
     where = suite.expectations[0].location.file
     try:
-        checker = _Checker(Catalog(state, suite, namespace))
+        checker = _Checker(Catalog(state, suite, namespace), {} if doubts is None else doubts)
         for each in suite.expectations:
             where = str(each.location)
             try:
@@ -45,39 +60,75 @@ def check(state: State, suite: Suite, namespace: str) -> list[Result]:
     except TooComplex as error:
         errors.append(f"{where}: {error}: simplify them, or check single connections with antctl explain")
     if errors:
-        raise CommandError("\n".join(errors))
+        hiding = [each for each in state.unknowns if each.hides is not Hides.NOTHING]
+        raise CommandError("\n".join([*map(inline, errors), *([notice(hiding)] if hiding else [])]))
     return results
 
 
 class _Checker:
-    def __init__(self, catalog: Catalog) -> None:
+    def __init__(self, catalog: Catalog, doubts: Doubts) -> None:
+        self._doubts = doubts
         self._catalog = catalog
         self._model = catalog.model
         self._allowed = cache(self._model.allowed)
+        self._selects_nodes = cache(catalog.selects_nodes)
 
     def check(self, expectation: Expectation) -> Result:
-        result = None
-        for pair in self._pairs(expectation):
-            result = result or Result(expectation, PASSED)
-            if not pair.broken:
-                continue
-            certain, remedy = self._certain(pair)
-            if certain or result.status == PASSED:
-                example = describe(self._catalog, pair.source, pair.destination, certain or pair.broken)
-                if certain:
-                    return Result(expectation, FAILED, example)
-                result = Result(expectation, UNKNOWN, example, remedy)
+        catalog = self._catalog
+        sides = (
+            catalog.select(expectation.sources, SOURCE),
+            catalog.select(expectation.destinations, DESTINATION),
+        )
+        on_hosts = sorted({each for side in sides for each in side if each not in self._model.class_of})
+        sources, destinations = (
+            {each: side[each] for each in side if each in self._model.class_of} for side in sides
+        )
+        result = self._compare(expectation, sources, destinations)
+        if on_hosts and (result is None or result.status == PASSED):
+            result = Result(
+                expectation, UNKNOWN, remedy=_HOST_NETWORK.format(abbreviate([*map(str, on_hosts)]))
+            )
         if result is None:
             raise CommandError(
                 f"{expectation.location}: the expectation matches no connection: name two different ends of "
                 "one IP family, at least one of them in the cluster, and do not except them"
             )
+        if hidden := [each for each in catalog.unknowns if each.concerns(*sides)]:
+            return result._replace(status=UNKNOWN, remedy=self._blame(hidden))
         return result
 
-    def _pairs(self, expectation: Expectation) -> Iterator[_Pair]:
+    def _blame(self, unknowns: list[Unknown]) -> str:
+        self._doubts.update({(each.subject, each.text): each for each in unknowns})
+        subjects = list(dict.fromkeys(each.subject for each in unknowns))
+        return f"it depends on input that is not understood: {abbreviate(subjects, 3)}"
+
+    def _compare(
+        self, expectation: Expectation, sources: Selection, destinations: Selection
+    ) -> Result | None:
+        result = None
+        for pair in self._pairs(expectation, sources, destinations):
+            result = result or Result(expectation, PASSED)
+            if pair.covered <= self._catalog.external_services and self._selects_nodes():
+                result = Result(expectation, UNKNOWN, remedy=_ENDPOINTS)
+                continue
+            if not pair.broken:
+                continue
+            unseen = {each.namespace for each in pair[:2] if self._catalog.options.is_unseen(each)}
+            certain, remedy = (NONE, "") if unseen else self._certain(pair)
+            if certain or result.status == PASSED:
+                example = describe(self._catalog, pair.source, pair.destination, certain or pair.broken)
+                if certain:
+                    return Result(expectation, FAILED, example)
+                creators = (each for each in self._catalog.unknowns if each.hides is Hides.PODS)
+                remedy = remedy or self._blame([each for each in creators if each.namespace in {"", *unseen}])
+                result = Result(expectation, UNKNOWN, example, remedy)
+        return result
+
+    def _pairs(
+        self, expectation: Expectation, sources: Selection, destinations: Selection
+    ) -> Iterator[_Pair]:
         """Yield the first pair that the expectation covers, and then those that may break it."""
         catalog, model = self._catalog, self._model
-        sources = catalog.select(expectation.sources, SOURCE)
         terms = [each for each in expectation.sources.included if not each.is_range]
         named = catalog.select(Side(terms, expectation.sources.excepted), SOURCE)
         classes: dict[int, Selection] = {}
@@ -89,7 +140,7 @@ class _Checker:
         )
         usual = dimensions.FROM_CLIENT_PORTS if expectation.allow else ALL
         first = True
-        for destination, ports in catalog.select(expectation.destinations, DESTINATION).items():
+        for destination, ports in destinations.items():
             target, own_node = model.class_of[destination], catalog.node_of(destination)
             covered = senders.where(ports & usual & self._assumed_range(destination, DESTINATION))
             covered &= model.possible(target, INGRESS)
@@ -136,6 +187,18 @@ class _Checker:
         def regardless_of(unknown: Callable[[Dimension], bool]) -> ConnectionSet:
             return certain - (possible - certain).for_some(unknown)
 
+        if not (certain := regardless_of(lambda each: each.rank == dimensions.TIE.rank)):
+            return (
+                certain,
+                "rules with the same tier and priority disagree: give the policies different priorities",
+            )
+        if not (certain := regardless_of(lambda each: each.rank == dimensions.LABEL.rank)):
+            names = " or ".join(dict.fromkeys(filter(None, (source.namespace, destination.namespace))))
+            return certain, f"the labels of Namespace {names} are not known: add its manifest with --from"
+        if covered <= self._catalog.external_services:
+            endpoint = address_of(DESTINATION)
+            if not (certain := regardless_of(lambda each: endpoint(each) or each == dimensions.PORT)):
+                return certain, _ENDPOINTS
         for role, member in ((SOURCE, source), (DESTINATION, destination)):
             if member != OTHER_ADDRESSES and not (certain := regardless_of(address_of(role))):
                 key = CIDR_KEYS.get(member.kind)

@@ -6,21 +6,26 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from antctl.connections import resolving
+from antctl.connections import ends, resolving
 from antctl.errors import CommandError
+from antctl.repository import references
 from antctl.repository.kinds import PODS, WORDS
-from antctl.repository.state import State
+from antctl.repository.state import Key, State
+from antctl.repository.unknowns import Hides
 from antctl.verify.expectations import ASSUMED, EVERYTHING, Side, Suite, Term, errors_at
 from apis.addresses import to_bytes
 from apis.wildcards import Wildcard
-from computation.pods import pod_labels
+from computation.pods import ENDED, pod_labels
 from computation.reachability import dimensions
 from computation.reachability.building import Options, build
 from computation.reachability.dimensions import SOURCE, in_networks, one_of, to_domain, traffic
 from computation.reachability.ends import Address
+from computation.reachability.labelmatching import label_condition
 from computation.reachability.members import ENTITY, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, SERVICE, Member
 from computation.reachability.peers import PeerSelector
+from computation.reachability.references import API_SERVICE
 from computation.reachability.rules import Net
+from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, union
 
 Selection = dict[Member, ConnectionSet]
@@ -35,10 +40,23 @@ class Catalog:
 
     def __init__(self, state: State, suite: Suite, namespace: str) -> None:
         self.state = state
+        self._namespace = namespace
+        self.external_services = NONE  # the connections through those that expectations name
         self._resolver = resolving.Resolver(state, namespace)
-        self._cidrs = suite.cidrs
+        ranges = state.settings.pod_ranges
+        self._cidrs = {POD: list(ranges), **suite.cidrs} if ranges else suite.cidrs
         self._snapshot = state.snapshot()
-        (self.model,) = build([self._snapshot], _options(suite))
+        self.unknowns = [*state.unknowns, *references.unresolved(state, self._snapshot)]
+        self.options = _options(suite, self._cidrs)._replace(
+            unseen=frozenset(each.namespace for each in self.unknowns if each.hides is Hides.PODS),
+            open_labels=state.session is None,
+        )
+        (self.model,) = build([self._snapshot], self.options)
+        self._on_hosts = [
+            Member(POD, *key)
+            for key, pod in self._snapshot.pods.items()
+            if pod.spec.host_network and pod.status.phase not in ENDED
+        ]
         self._by_object: dict[tuple[str, str, str], list[Member]] = defaultdict(list)
         self._machines = [each for each in self.model.class_of if each.kind in (NODE, ENTITY)]
         for member in self.model.class_of:
@@ -46,11 +64,12 @@ class Catalog:
         self._addresses = {member: self._addresses_of(member) for member in self.model.class_of}
         known = [net for each in self._addresses.values() for net in each]
         self._others = {role: ALL - in_networks(role, known) for role in (SOURCE, dimensions.DESTINATION)}
-        if names := ", ".join(self._snapshot.undefined_namespaces):
-            state.notes.append(f"Namespaces without a manifest have only their name as a label: {names}")
 
     def select(self, side: Side, role: str) -> Selection:
-        """Return the members of a side, each with its ports, addresses and so on. Raises CommandError."""
+        """Return the members of a side, each with its ports, addresses and so on. Raises CommandError.
+
+        A hostNetwork Pod whose Node is not known is among them, although the model lacks it.
+        """
         found: Selection = {}
         for terms, excepted in ((side.included, False), (side.excepted, True)):
             for term in terms:
@@ -83,7 +102,7 @@ class Catalog:
         if term.name == EVERYTHING:
             parts: _Parts = ((each, ALL) for each in self.model.class_of if each.kind != SERVICE)
         elif term.selector:
-            parts = self._selected(term.selector, term)
+            parts = self._selected(term.selector, term, role, excepted)
         elif term.network and term.is_range:
             parts = self._in_network(term.network, term, role)
         elif excepted and term.name.startswith("*"):
@@ -104,25 +123,36 @@ class Catalog:
             declared = self._snapshot.pods[member[1:3]].spec.declared_ports()
             found = union(traffic(p.protocol, p.container_port) for p in declared if p.name == term.port)
         else:
-            found = one_of(dimensions.PORT_NAME, [term.port]) if term.assumed else NONE
+            found = (
+                one_of(dimensions.PORT_NAME, [term.port])
+                if term.assumed or self.options.is_unseen(member)
+                else NONE
+            )
         return found & traffic(term.protocol)
 
-    def _selected(self, selector: PeerSelector, term: Term) -> _Parts:
+    def _selected(self, selector: PeerSelector, term: Term, role: str, excepted: bool) -> _Parts:
         namespaces = self._snapshot.namespaces
-        found = [
+        candidates = [
             each
-            for each in self.model.class_of
+            for each in (*self.model.class_of, *self._on_hosts)
             if each.kind == selector.kind
             and selector.namespace in ("", each.namespace)
             and selector.namespaces.matches(dict(each.namespace_labels) or namespaces.get(each.namespace))
-            and selector.labels.matches(self._labels(each))
         ]
+        found = [each for each in candidates if selector.labels.matches(self._labels(each))]
         if not term.assumed and not any(each.name or each.kind == REMOTE_POD for each in found):
             raise CommandError(
                 f"{term.name} matches no known {selector.kind}: correct it, "
                 f"or write {ASSUMED}{term.name} for one that is created later"
             )
-        return ((each, ALL) for each in found)
+        for each in found:
+            if each not in self.model.class_of:
+                yield from ((one, ALL) for one in self.node_of(each) or [each])
+            elif not self.options.is_unseen(each):
+                yield each, ALL
+        for each in filter(self.options.is_unseen, candidates):
+            if excepted or not term.assumed or each in found:
+                yield each, label_condition(selector.labels, {}, role)
 
     def _labels(self, member: Member) -> Mapping[str, str]:
         if not member.name or member.kind == REMOTE_POD:
@@ -168,6 +198,10 @@ class Catalog:
 
     def _named(self, term: Term, role: str, excepted: bool) -> _Parts:
         name = term.name.partition("/")[0] if term.network else term.name
+        if role != SOURCE and (external := self._external_service(name, term)):
+            self.external_services |= (through := one_of(dimensions.SERVICE, ["/".join(external[1:])]))
+            yield OTHER_ADDRESSES, through & UNNAMED & traffic(term.protocol)
+            return
         title, targets, service = self._resolver.resolve(name, term.port, term.protocol or "TCP")
         route = dimensions.FAMILIES[term.network.version] if term.network else ALL
         if service and role != SOURCE and service.spec.cluster_ip != "None":
@@ -193,6 +227,25 @@ class Catalog:
             ports = route & traffic(term.protocol, target.port, term.end_port)
             yield from ((each, part & ports) for each, part in self._target(target, term, role, excepted))
 
+    def _external_service(self, name: str, term: Term) -> Key | None:
+        """Return the key of a Service whose endpoints no selector gives, such as the Kubernetes API."""
+        argument = ends.parse(name, self._namespace, resolving.KINDS)
+        key = resolving.SERVICES, argument.namespace, argument.name
+        if argument.kind != "Service" and (key[1:] != API_SERVICE[1:] or argument.kind):
+            return None
+        if key not in self.state.objects:
+            return key if key[1:] == API_SERVICE[1:] else None
+        service = self._resolver.resolve(name, term.port, term.protocol or "TCP").service
+        headless = service is None or service.key != key[1:] or service.spec.cluster_ip == "None"
+        return None if headless or self.state.objects[key].spec.selector else key
+
+    def selects_nodes(self) -> bool:
+        """Return whether any policy selects Nodes by label."""
+        graph = self._snapshot.graph
+        return any(
+            use.selector.kind == NODE for each in enforced_policies(graph) for use in uses_of(graph, each)
+        )
+
     def _target(self, target: resolving.Member, term: Term, role: str, excepted: bool) -> _Parts:
         if target.fqdn:
             return self._with_domain(target.fqdn, role, excepted)
@@ -203,11 +256,7 @@ class Catalog:
         member = Member(kind.name, namespace, name)
         found = self._by_object[member[:3]]
         if kind is PODS and self.state.objects[target.key].spec.host_network:
-            found = self.node_of(member)
-            if not found:
-                raise CommandError(
-                    f"{member} uses the network of an unknown Node: name the Nodes' CIDR instead"
-                )
+            found = self.node_of(member) or [member]
         found = [each for each in found if not target.ip or each.address in ("", target.ip)]
         if not found:
             raise CommandError(
@@ -221,12 +270,12 @@ def address_of(*roles: str) -> Callable[[Dimension], bool]:
     return {each for (role, _), each in dimensions.ADDRESSES.items() if role in roles}.__contains__
 
 
-def _options(suite: Suite) -> Options:
+def _options(suite: Suite, cidrs: Mapping[str, list[Net]]) -> Options:
     terms = [
         term for each in suite.expectations for term in each.sources.included + each.destinations.included
     ]
     assumed = [each.selector for each in terms if each.selector and each.assumed]
-    networks = [each.network for each in terms if each.network] + suite.cidrs.get(POD, [])
+    networks = [each.network for each in terms if each.network] + cidrs.get(POD, [])
     return Options(
         stand_ins=[each for each in assumed if each.kind != REMOTE_POD],
         ipv6=any(each.version == 6 for each in networks),

@@ -32,7 +32,9 @@ def changed(
 ) -> State:
     """Return the state after the change. ``files``, ``documents`` and ``entries`` are all applied.
 
-    ``namespace`` is for objects and arguments that name none. Raises CommandError."""
+    ``namespace`` is for objects and arguments that name none. Raises CommandError; for invalid objects, the
+    result's `State.snapshot` does.
+    """
     after = state.copy()
     after.validating = True
     batches = [*(read(path, after.notes) for path in files), documents]
@@ -52,7 +54,7 @@ def changed(
     for text in enforced:
         _enforce(after, text, namespace)
     for key, value in after.objects.items():
-        if _is_staged(value) and value is not state.objects.get(key):
+        if _is_staged(value) and value != state.objects.get(key):
             after.notes.append(f"{key[0].name} {key[2]} is staged and decides nothing: see --enforce")
     return after
 

@@ -48,7 +48,7 @@ def review(session: Session, namespace: str, now: State, then: State) -> Report:
     drafts, deleted = [], []
     for key in now.objects | then.objects:
         old, new = now.objects.get(key), then.objects.get(key)
-        if old == new and not (key[0].strict and key in then.sources and key[1] == namespace):
+        if old == new:
             continue
         if key[0] is NAMESPACES and old and new and _labels(old) == _labels(new):
             continue

@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from antctl.api.session import Session
 from antctl.errors import CommandError
-from antctl.repository import cluster, manifests, reader, state
+from antctl.repository import cluster, references, state
 from antctl.repository.manifests import Entry
+from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.state import State, default_namespace
-from antctl.whatif import local, usage
-from antctl.whatif.apply import check_namespaces, prune
+from antctl.repository.unknowns import Hides, Unknown, listing
+from antctl.whatif import doubts, local, usage
+from antctl.whatif.apply import in_unknown_namespaces, prune
 from antctl.whatif.change import changed
+from computation.reachability.building import Options
 from computation.reachability.dimensions import TRANSPORT
 from computation.reachability.sets import TooComplex
 from computation.reachability.snapshot import key_of
 from computation.whatif.changes import UNDECLARED_PORTS
 from computation.whatif.findings import NOTE, OUT_OF_SCOPE, UNCERTAIN, Finding, title
 from computation.whatif.report import Report, report
+from computation.whatif.services import Rerouted
 from computation.whatif.validation import NAMESPACE
 
 
@@ -34,35 +38,48 @@ class Request(NamedTuple):
     replacing: bool
     pods_only: bool
     pruning: bool = False
+    settings: Settings = DEFAULTS
+
+
+class Outcome(NamedTuple):
+    """A comparison. With ``unknowns``, more or other connections may open or close than it lists."""
+
+    report: Report
+    notes: list[str]
+    unknowns: list[Unknown]
 
 
 def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
     """Return the comparison and the notes. Raises CommandError, also if "no change" might be wrong."""
+    return evaluate(session, request)[:2]
+
+
+def evaluate(session: Session, request: Request) -> Outcome:
+    """Do the work of `preview`, and also return the unknowns that matter."""
     if request.pruning and not (request.origin and request.files):
         raise CommandError("--prune needs --from and -f: for an object in a cluster, use --delete")
     notes: list[str] = []
     namespace = request.namespace or default_namespace(session, bool(request.origin))
     if not NAMESPACE.fullmatch(namespace):
         raise CommandError(f"{namespace!r} is not a valid Namespace name: correct -n")
-    entries = [
-        each
-        for path in request.files
-        for each in manifests.entries(reader.read(path, notes), namespace, notes)
-    ]
+    entries, incoming = state.read_entries(request.files, namespace, request.settings, notes)
     for entry in entries:
         if request.namespace and entry.identity[1] not in ("", namespace):
             raise CommandError(f"{entry} is in Namespace {entry.identity[1]}, not {namespace}: leave out -n")
     scope = ""
     try:
         now = (
-            state.of_files(*request.origin, namespace=namespace)
+            state.of_manifests(request.origin, namespace, request.settings)
             if request.origin
             else state.of_cluster(session)
         )
-        check_namespaces(now, entries, bool(request.origin))
+        incoming += in_unknown_namespaces(now, entries, bool(request.origin))
     except cluster.Forbidden as error:
         scope = _only_namespace(request, entries, namespace, error)
         now = local.of_namespace(session, scope)
+    # The change is not to blame for the errors of the present state, and may repair them.
+    present, now.unknowns, now.sources = now.unknowns, [], {}
+    now.inherited, now.drafts, now.settings = now.drafts, set(), request.settings
     then = changed(
         now,
         (),
@@ -76,24 +93,56 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
     )
     if request.pruning:
         prune(then, entries)
-    found = local.review(session, scope, now, then) if scope else compare(now, then)
+    incoming += then.unknowns
+    if request.origin:
+        changing, then.unknowns = doubts.between_checkouts(present, incoming, entries, request.pruning)
+    else:
+        changing, then.unknowns = doubts.against_cluster(session, incoming, namespace, request.replacing), []
+    then.unknowns += (each for each in changing if each.invalid)
+    services = doubts.rerouted(now, then)
+    if scope:
+        found, unknowns = local.review(session, scope, now, then), list(doubts.for_team(then, services))
+    else:
+        found, unknowns = _compare(now, then, services)
+    unknowns = changing if changing and not found.changes else [*changing, *unknowns]
     if request.pods_only:
         _keep_pods_only(found)
-    if not found.changes:
-        _check_conclusive(found, then, request.pods_only)
+    if not found.changes and (reasons := [*unknowns, *_inconclusive(found, then, request, unknowns)]):
+        cause = "it edits input that is not understood" if changing else "that depends on what is not known"
+        raise CommandError(
+            f"cannot tell whether the change opens or closes anything, because {cause}:\n{listing(reasons)}"
+        )
     if not request.origin:
         usage.mark(session, found, now, then)
     notes += now.notes + then.notes + [each.message for each in found.findings]
-    return found, list(dict.fromkeys(notes))
+    if ignored := len(
+        {each.subject for each in (*incoming, *then.unknowns)} - {each.subject for each in unknowns}
+    ):
+        notes.append(
+            f"files and objects that are not understood, but that the change does not affect: {ignored}"
+        )
+    return Outcome(found, list(dict.fromkeys(notes)), unknowns)
 
 
 def compare(now: State, then: State) -> Report:
     """Compare two states in this process. Raises CommandError."""
-    submitted = {key_of(then.objects[key]) for key in then.sources if key in then.objects}
+    return _compare(now, then, ())[0]
+
+
+def _compare(now: State, then: State, services: Sequence[Rerouted]) -> tuple[Report, list[Unknown]]:
+    """Return the comparison, and those unchanged unknowns that could alter it."""
+    before, after = now.snapshot(), then.snapshot()
+    edited = doubts.edited(now, then)
+    submitted = {key_of(then.objects[key]) for key in edited if key in then.sources and key in then.objects}
+    unseen = frozenset(each.namespace for each in then.unknowns if each.hides is Hides.PODS)
+    options = Options(unseen=unseen, pod_ranges=then.settings.pod_ranges)
     try:
-        return report(now.snapshot(), then.snapshot(), submitted)
+        found = report(before, after, submitted, options=options, services=services)
     except TooComplex as error:
         raise CommandError(f"cannot compare the policies, because {error}: simplify or split them") from None
+    namespaces = {key[1] or key[2] for key in edited} | {old.key[0] for old, _ in services}
+    lacking = [*references.unresolved(then, after), *references.unresolved(now, before)] if namespaces else []
+    return found, doubts.affecting([*then.unknowns, *lacking], namespaces, found)
 
 
 def _keep_pods_only(found: Report) -> None:
@@ -123,15 +172,19 @@ def _only_namespace(request: Request, entries: Sequence[Entry], default: str, ca
     return found.pop() if found else default
 
 
-def _check_conclusive(found: Report, then: State, pods_only: bool) -> None:
+def _inconclusive(
+    found: Report, then: State, request: Request, listed: Sequence[Unknown]
+) -> Iterator[Unknown]:
+    """Yield the findings that cast doubt on an empty difference, unless they are listed already."""
     sources = {
         (title(then.objects[key]), key[1]): file for key, file in then.sources.items() if key in then.objects
     }
     for each in found.findings:
-        if each.type == UNCERTAIN or (each.type == OUT_OF_SCOPE and not pods_only):
-            source = sources.get((each.subject, each.namespace), "the change")
-            remedy = "; check the rest with `antctl explain`, then add --pods-only"
-            raise CommandError(
-                f"cannot tell whether {source} opens or closes anything: {each.message}"
-                + (remedy if each.type == OUT_OF_SCOPE else "")
+        doubtful = each.type == UNCERTAIN or (each.type == OUT_OF_SCOPE and not request.pods_only)
+        if doubtful and not any(other.text.endswith(each.message) for other in listed):
+            remedy = "check the rest with `antctl explain`, then add --pods-only" * (
+                each.type == OUT_OF_SCOPE
+            )
+            yield Unknown(
+                each.subject, each.message, remedy, source=sources.get((each.subject, each.namespace), "")
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from apis.labels import EVERYTHING
 from computation.pods import pod_labels
 from computation.reachability.ends import Address, End
 from computation.reachability.inventory import Inventory, Zones
@@ -14,11 +15,12 @@ from computation.reachability.members import (
     NODE,
     OTHER_NAMESPACE,
     OTHER_PODS,
+    POD,
     Member,
 )
 from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
-from computation.reachability.rules import Rule
+from computation.reachability.rules import Net, Rule
 from computation.reachability.snapshot import Snapshot, declared_ports
 from computation.reachability.standins import merge_namespace_labels
 from computation.reachability.state import Key, State
@@ -34,6 +36,9 @@ class Options(NamedTuple):
     besides the required ones, and so may Namespaces without a manifest. With ``ipv6``, Pods of manifests have
     IPv6 addresses even if no rule names any.
 
+    ``backends`` get stand-ins only if they match no known Pod. Each Namespace in ``unseen`` has further Pods;
+    "" means all. With ``open_labels``, these Pods and Namespaces without a manifest may have any labels.
+
     With ``namespace``, the snapshots hold only that Namespace. One Pod, one Node and one ExternalEntity, each
     with any labels and no policies, then stand for everything else.
     """
@@ -43,6 +48,15 @@ class Options(NamedTuple):
     ipv6: bool = False
     namespace: str = ""
     unknown_namespaces: bool = False  # whether a cluster may have more Namespaces, as manifests always may
+    backends: Sequence[PeerSelector] = ()
+    unseen: frozenset[str] = frozenset()
+    open_labels: bool = False
+    pod_ranges: tuple[Net, ...] = ()  # which contain the addresses that Pods do not have yet
+
+    def is_unseen(self, member: Member) -> bool:
+        """Return whether a member stands for the further Pods of its Namespace."""
+        bare = member.kind == POD and not (member.name or member.labels) and member != OTHER_PODS
+        return bare and not self.unseen.isdisjoint(("", member.namespace))
 
 
 DEFAULTS: Final = Options()
@@ -71,6 +85,8 @@ def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Mo
         stand_ins.update(each for each in backends if options.namespace in ("", each.namespace))
     for inventory, found in zip(inventories, ends, strict=True):
         found |= _matched_by_labels(inventory, found, stand_ins, services, unknown, options)
+        for member, end in found.items() if options.pod_ranges else ():
+            found[member] = end._replace(ranges=options.pod_ranges) if member.kind == POD else end
     # What-if lists declared ports and peers outside the Namespace separately, so they divide classes too.
     tags = {
         member: tuple(declared_ports(pod) for each in snapshots if (pod := each.pods.get(member[1:3])))
@@ -104,8 +120,11 @@ def _names_ipv6(rule: Rule) -> bool:
 
 
 def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifests: bool) -> set[Member]:
+    more = [*options.stand_ins, *(PeerSelector(POD, EVERYTHING, each, EVERYTHING) for each in options.unseen)]
+    more += (each for each in options.backends if not all(one.has_pods(each) for one in inventories))
+
     def needed() -> set[Member]:
-        found = (each.stand_ins(options.stand_ins, options.namespace) for each in inventories)
+        found = (each.stand_ins(more, options.namespace) for each in inventories)
         return merge_namespace_labels(set[Member]().union(*found))
 
     found = needed()
@@ -139,10 +158,14 @@ def _matched_by_labels(
     for member in stand_ins:
         foreign = bool(options.namespace) and member in _FOREIGN
         more = foreign or (options.any_labels and member != OTHER_PODS)
+        more |= options.open_labels and options.is_unseen(member)
         end = End(addresses=addresses, inside=True, unknown_ports=member.kind != NODE)
-        end = matcher.with_groups(end, member, more, more)
+        end = matcher.with_groups(
+            end, member, more, more or (options.open_labels and member.namespace in undefined)
+        )
         found[member] = end._replace(targets=frozenset(), possible_targets=()) if foreign else end
-    for member, end in known.items() if options.any_labels and matcher.uses_namespace_labels else ():
+    open_namespaces = (options.any_labels or options.open_labels) and matcher.uses_namespace_labels
+    for member, end in known.items() if open_namespaces else ():
         if member.is_known_pod and member.namespace in undefined:
             labels = tuple(pod_labels(inventory.snapshot.pods[member[1:3]]).items())
             found[member] = matcher.with_groups(end, member._replace(labels=labels), False, True)

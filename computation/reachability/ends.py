@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from apis.addresses import is_ipv4
 from computation.reachability import dimensions
 from computation.reachability.dimensions import CLIENT_PORTS, SOURCE
-from computation.reachability.rules import Port
+from computation.reachability.rules import Net, Port
 from computation.reachability.sets import ConnectionSet
 
 
@@ -65,6 +65,7 @@ class End(NamedTuple):
     unknown_ports: bool = False  # whether any of its ports may have any name
     possible_targets: tuple[PossibleGroup, ...] = ()
     possible_groups: tuple[PossibleGroup, ...] = ()
+    ranges: tuple[Net, ...] = ()  # which contain its unknown addresses
 
 
 class Traffic(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from typing import Final
 
 from apis.antrea.externals import ExternalEntity
@@ -132,6 +133,17 @@ class Inventory:
         return found
 
     # --- known members ---
+
+    def has_pods(self, selector: PeerSelector) -> bool:
+        """Return whether a selector for one Namespace matches a known Pod."""
+        return any(map(selector.labels.matches, self._pod_labels.get(selector.namespace, ())))
+
+    @cached_property
+    def _pod_labels(self) -> dict[str, list[dict[str, str] | None]]:
+        found: dict[str, list[dict[str, str] | None]] = {}
+        for (namespace, _), pod in self.snapshot.pods.items():
+            found.setdefault(namespace, []).append(pod.metadata.labels)
+        return found
 
     def load_rules(self) -> Iterator[Rule]:
         self.state.load(each.body for each in enforced_policies(self._graph))

@@ -58,7 +58,7 @@ class LabelMatcher:
             if scope[0] != member.kind:
                 continue
             for use in self._candidates(scope, labels, more_labels):
-                own = _condition(use.selector.labels, labels, role) if more_labels else ALL
+                own = label_condition(use.selector.labels, labels, role) if more_labels else ALL
                 if own and (condition := at_home & own):
                     conditions = found.setdefault((use.is_target, use.group), {})
                     conditions[role] = conditions.get(role, NONE) | condition
@@ -109,7 +109,7 @@ class LabelMatcher:
             selector = Selector(map(self._without_known_names, selector.requirements))
         elif labels[NAME_LABEL] != ANY_VALUE:  # one Namespace, which need not have what selectors ask for
             labels = {NAME_LABEL: labels[NAME_LABEL]}
-        return _condition(selector, labels, f"{role} Namespace")
+        return label_condition(selector, labels, f"{role} Namespace")
 
     def _without_known_names(self, requirement: Requirement) -> Requirement:
         if requirement.key != NAME_LABEL or not requirement.values:
@@ -118,7 +118,7 @@ class LabelMatcher:
         return Requirement(NAME_LABEL, IN if requirement.positive_values else NOT_IN, unknown)
 
 
-def _condition(selector: Selector, labels: Mapping[str, str], owner: str) -> ConnectionSet:
+def label_condition(selector: Selector, labels: Mapping[str, str], owner: str) -> ConnectionSet:
     """Return the condition under which the selector matches an object that has at least these labels."""
     undetermined = []
     for each in selector.requirements:

@@ -70,7 +70,8 @@ class Peers:
         self._group_bits: dict[str, int] = {}  # of large groups
         self._possible_groups: dict[str, list[tuple[ConnectionSet, int]]] = defaultdict(list)
         self._addresses: list[tuple[int, int, int]] = []  # version, address, endpoint
-        self._unlocated = {4: 0, 6: 0}  # endpoints with an unknown address, or with several
+        # The endpoints with an unknown address or with several, by IP version and the ranges that contain it.
+        self._unlocated: dict[tuple[int, tuple[Net, ...]], int] = defaultdict(int)
         self._blocks: dict[tuple[Block, ...], PeerMap] = {}
         self._selected = lru_cache(256)(self._in_groups)
         self._named_ports: dict[Port, PeerMap] = {}
@@ -83,7 +84,7 @@ class Peers:
                 if number and sum(each.version == version for each in end.addresses) == 1:
                     self._addresses.append((version, number, index))
                 else:
-                    self._unlocated[version] |= 1 << index
+                    self._unlocated[version, () if number else end.ranges] |= 1 << index
         self._addresses.sort()
         self._outside = _bits(index for index, end in enumerate(ends) if not (end.inside or end.name))
         self._inside = _bits(index for index, end in enumerate(ends) if end.inside and not end.name)
@@ -159,8 +160,15 @@ class Peers:
             for version, family in FAMILIES.items():
                 own = [each for each in networks if each.version == version]
                 found |= PeerMap.of(_bits({index for each in own for index in self._within(each)}), family)
-                if self._unlocated[version]:
-                    found |= PeerMap.of(self._unlocated[version], dimensions.in_networks(self._role, own))
+            for (version, ranges), peers in self._unlocated.items():
+                listed, possible = (
+                    dimensions.in_networks(self._role, (each for each in some if each.version == version))
+                    for some in (networks, ranges)
+                )
+                if not possible or possible & listed:
+                    found |= PeerMap.of(
+                        peers, FAMILIES[version] if possible and possible <= listed else listed
+                    )
             self._blocks[blocks] = found
         return self._blocks[blocks]
 

@@ -9,10 +9,11 @@ import msgspec
 
 from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
-from apis.antrea.tiers import Tier, tier_name
 from apis.kubernetes.clusterpolicies import ClusterPolicy
+from apis.kubernetes.core import Service
 from apis.kubernetes.networking import NetworkPolicy
 from computation.reachability.members import OTHER_NAMESPACE
+from computation.reachability.references import missing_references
 from computation.reachability.snapshot import NAME_LABEL, ObjectKey, Snapshot
 
 NOTE: Final = "Note"
@@ -72,7 +73,7 @@ def _limits(specs: list[Any], namespace: str, after: Snapshot) -> Iterator[tuple
         found += fields([after.objects[key].spec for key in keys if key in after.objects])
         groups = {child for name, value in found if name == "childGroups" for child in value}
     unknown = ", ".join(after.undefined_namespaces[:3])
-    if unknown and any(_uses_namespace_labels(*each) for each in found):
+    if unknown and any(uses_namespace_labels(*each) for each in found):
         yield UNCERTAIN, f"selects Namespaces by label: add the Namespace manifests of {unknown}"
 
 
@@ -93,7 +94,7 @@ def _unknown_same_labels(snapshot: Snapshot, key: ObjectKey) -> Iterator[tuple[s
             yield UNCERTAIN, f"uses sameLabels in the unknown Namespace {home.name}: add its manifest"
 
 
-def _uses_namespace_labels(name: str, value: Any) -> bool:
+def uses_namespace_labels(name: str, value: Any) -> bool:
     if name not in ("namespaceSelector", "namespaces"):
         return False
     keys = [each.get("key") for each in value.get("matchExpressions", ())]
@@ -106,11 +107,8 @@ def _without_effect(policy: Any, after: Snapshot) -> Iterator[tuple[str, str]]:
             if rules and name not in (policy.spec.policy_types or ()):
                 yield NOTE, f"has an {name.lower()} section that does nothing: add {name} to spec.policyTypes"
     elif isinstance(policy, AntreaPolicy):
-        if (Tier, "", tier_name(policy.spec.tier)) not in after.objects:
-            yield UNCERTAIN, f"is in the unknown Tier {policy.spec.tier}: correct spec.tier, or add the Tier"
-        for name, group in fields(policy.spec):
-            if name == "group" and (Group, policy.metadata.namespace, group) not in after.objects:
-                yield UNCERTAIN, f"refers to the unknown group {group}: correct the name, or add the group"
+        lacking = (each for each in missing_references(policy, after) if each.missing[0] is not Service)
+        yield from dict.fromkeys((UNCERTAIN, each.problem) for each in lacking)
 
 
 def fields(spec: Any) -> Iterator[tuple[str, Any]]:

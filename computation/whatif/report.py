@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from computation.reachability import words
-from computation.reachability.building import Options, build
+from computation.reachability.building import DEFAULTS, Options, build
 from computation.reachability.comparing import MAY_OPEN, OPENS
 from computation.reachability.members import ENTITY, POD, SERVICE
 from computation.reachability.model import Model
@@ -20,6 +20,7 @@ from computation.whatif.changes import OUTSIDE, Change, Describe
 from computation.whatif.findings import NOTE, OUT_OF_SCOPE, Finding, findings
 from computation.whatif.listing import Listing
 from computation.whatif.outside import with_outside
+from computation.whatif.services import Rerouted, rerouting
 
 __all__ = ["OUTSIDE", "Change", "Describe", "Report", "report"]
 
@@ -46,20 +47,25 @@ def report(
     submitted: set[ObjectKey],
     describe: Describe = words.reason,
     namespace: str = "",
+    options: Options = DEFAULTS,
+    services: Sequence[Rerouted] = (),
 ) -> Report:
     """Report every connection that opens or closes. Raises TooComplex.
 
     With ``namespace``, the snapshots hold only that Namespace, and the reader may not see cluster policies.
+    ``services`` are those whose selector or ports change.
     """
     snapshots = before, after
-    models = build(snapshots, Options(namespace=namespace))
+    selectors = [each.pods for both in services for each in both if each.selector]
+    options = options._replace(namespace=namespace, backends=selectors)
+    models = build(snapshots, options)
     remarks = list(findings(before, after, submitted))  # after `build`, which adds the stand-ins' Namespaces
-    changes = _changes(snapshots, models, describe, namespace)
-    if not changes and before.objects != after.objects:
+    changes = [*_changes(snapshots, models, describe, namespace), *rerouting(snapshots, models, services)]
+    if not changes and (services or before.objects != after.objects):
         # Listing every combination of unknown labels would bury the other changes, but "no change" must
         # hold for all of them.
-        models = build(snapshots, Options(any_labels=True, ipv6=True, namespace=namespace))
-        changes = _changes(snapshots, models, describe, namespace)
+        models = build(snapshots, options._replace(any_labels=True, ipv6=True))
+        changes = [*_changes(snapshots, models, describe, namespace), *rerouting(snapshots, models, services)]
         remarks += () if changes else _caveats(snapshots, models, namespace)
     return Report(changes, len(before.pods.keys() | after.pods.keys()), remarks)
 

@@ -90,9 +90,14 @@ def test_valid_object_is_compared(name: str) -> None:
 
 @pytest.mark.parametrize(
     ("change", "code"),
-    [("-f new.yaml", 0), ("-f pods.yaml --prune", 0), ("-f pods.yaml", 1), ("-f old.yaml", 1)],
+    [
+        ("-f new.yaml", 0),
+        ("-f pods.yaml --prune", 0),
+        ("-f old.yaml", 0),
+        ("--label shop/web tier=front", 1),
+    ],
 )
-def test_only_a_mistake_that_remains_blocks_a_change(change: str, code: int) -> None:
+def test_a_mistake_that_remains_matters_only_if_known_objects_change(change: str, code: int) -> None:
     assert antctl(f"what-if --from old.yaml {change}", old=INVALID, new=VALID) == code
 
 

@@ -112,9 +112,7 @@ MISTAKES = {
     "NetwrokPolicy deny": DENY.replace("Network", "Netwrok"),
     "netpol deny": DENY.replace("NetworkPolicy", "netpol"),
     "networking.k8s.io/v2 is not": DENY.replace("v1", "v2"),
-    "NetworkPolicy p of projectcalico.org/v3 is a Calico policy": manifest(
-        "projectcalico.org/v3", "NetworkPolicy", "p", ""
-    ),
+    "NetworkPolicy/shop/p is a Calico policy": manifest("projectcalico.org/v3", "NetworkPolicy", "p", ""),
     "is a Calico policy": manifest("crd.projectcalico.org/v1", "GlobalNetworkPolicy", "p", ""),
     "is a Cilium policy": manifest("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "p", ""),
     "save it as kustomization.yaml": "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization}",
@@ -183,11 +181,32 @@ def test_stored_policy_types_hide_a_new_section(what_if: WhatIf) -> None:
     assert connections(what_if(change, "--replace")[1]) == DENIED
 
 
-def test_a_service_with_another_target_port_is_named(what_if: WhatIf) -> None:
-    service = manifest("v1", "Service", "db", "selector: {app: db}, ports: [{port: 80, targetPort: 5432}]")
-    today = deployment("db", "", 5432) + service
-    assert "leads to other Pods or ports" in what_if(service.replace("5432", "5433"), today=today)[1]
-    assert "leads to" not in what_if(service, today=today)[1]
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("targetPort: 5432", "targetPort: 6432", {"Closes web service/db 80"}),
+        ("targetPort: 6432", "targetPort: 5432", {"Opens web service/db 80"}),
+        ("targetPort: 5432", "targetPort: missing", {"Closes web service/db 80"}),
+        ("targetPort: 6432", "targetPort: 7432", set()),
+        ("targetPort: 5432", "targetPort: 5432, name: sql", set()),
+    ],
+)
+def test_a_service_that_leads_to_another_port(
+    what_if: WhatIf, old: str, new: str, expected: set[str]
+) -> None:
+    def service(port: str) -> str:
+        return manifest("v1", "Service", "db", f"selector: {{app: db}}, ports: [{{port: 80, {port}}}]")
+
+    code, out, _ = what_if(service(new), today=TODAY + service(old))
+    assert (code, connections(out, "OtherPeers")) == (2 if expected else 0, expected)
+
+
+def test_a_service_that_selects_other_pods(what_if: WhatIf) -> None:
+    service = manifest("v1", "Service", "db", "selector: {app: db}, ports: [{port: 5432}]")
+    today = TODAY + deployment("next", "", 5432) + service + DENY
+    assert connections(what_if(service.replace("app: db", "app: next"), today=today)[1], "OtherPeers") == {
+        "Closes web service/db 5432"
+    }
 
 
 def test_another_port_of_a_pod_that_declares_none(what_if: WhatIf) -> None:
@@ -234,7 +253,8 @@ def test_every_antrea_kind_is_compared_or_skipped() -> None:
         if (spec := each.get("spec", {})).get("group") == "crd.antrea.io"
     ]
     compared = list(manifests.entries((("file", each) for each in documents), "default", notes))
-    assert (len(compared), notes[0].count(" 1 ")) == (7, len(documents) - 7)
+    assert len(compared) == 7
+    assert notes[0].endswith(f"and {len(documents) - 7 - notes[0].count(' 1 ')} more")
 
 
 def test_a_malformed_stored_policy_does_not_block_a_preview(tmp_path: Path) -> None:

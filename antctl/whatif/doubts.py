@@ -1,0 +1,118 @@
+"""Find what a change edits, and the unknowns that could therefore alter what-if's answer.
+
+An unknown matters if the change touches it. One that stays the same matters only if known objects change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from antctl.api.session import Session
+from antctl.repository import cluster
+from antctl.repository.kinds import TIERS, WORDS
+from antctl.repository.manifests import Entry
+from antctl.repository.state import Key, State
+from antctl.repository.unknowns import Hides, Unknown, subject_of
+from computation.whatif.report import Report
+from computation.whatif.services import Rerouted
+
+_SERVICES = WORDS["service"]
+
+
+def between_checkouts(
+    present: Sequence[Unknown], incoming: Sequence[Unknown], entries: Sequence[Entry], pruning: bool
+) -> tuple[list[Unknown], list[Unknown]]:
+    """Return the unknowns that the change adds, edits or removes, and those that it leaves as they are."""
+    old, new = ({each.version: each for each in some} for some in (present, incoming))
+    changing = [
+        each
+        for each in incoming
+        if each.version not in old and (each.invalid or each.hides is not Hides.NOTHING)
+    ]
+    unchanged = []
+    subjects = {each.subject for each in changing}
+    replaced = {subject_of(each.document) for each in entries} if old else set()
+    for version, each in old.items():
+        if version in new or not (pruning or each.subject in subjects or each.subject in replaced):
+            unchanged.append(new.get(version, each)._replace(invalid=False))
+        elif each.subject not in subjects and each.hides is not Hides.NOTHING:
+            text = f"the change repairs or removes {each.subject}, whose present effect is not known"
+            remedy = "leave it out with --exclude, or give what is deployed now to --from"
+            changing.append(Unknown(each.subject, text, remedy, source=each.source))
+    return changing, unchanged
+
+
+def against_cluster(
+    session: Session, incoming: Sequence[Unknown], namespace: str, replacing: bool
+) -> list[Unknown]:
+    """Return the unknowns that may change a cluster. It shows the effect of all others."""
+
+    def is_applied(unknown: Unknown) -> bool:
+        return not (unknown.invalid or unknown.digest or not unknown.inputs) and all(
+            cluster.is_applied(session, each, namespace, replacing=replacing) for each in unknown.inputs
+        )
+
+    return [
+        each
+        for each in incoming
+        if (each.invalid or each.hides is not Hides.NOTHING) and not is_applied(each)
+    ]
+
+
+def edited(now: State, then: State) -> set[Key]:
+    """Return the objects that are new, deleted, or different in a way that a policy could notice."""
+
+    def meaning(key: Key, value: Any) -> object:
+        if value is None:
+            return None
+        selectable = not (key[0].strict or key[0] in (TIERS, _SERVICES))
+        labels = value.metadata.labels or {} if selectable else getattr(value.metadata, "staged", False)
+        return labels, getattr(value, "spec", None), value.status if key[0] is WORDS["node"] else None
+
+    pairs = ((key, now.objects.get(key), then.objects.get(key)) for key in now.objects | then.objects)
+    return {key for key, old, new in pairs if old is not new and meaning(key, old) != meaning(key, new)}
+
+
+def rerouted(now: State, then: State) -> list[Rerouted]:
+    """Return the Services that exist before and after the change, and lead to other Pods or ports."""
+    pairs = ((now.routing(key), then.routing(key)) for key in then.sources if key[0] is _SERVICES)
+    return [
+        (old, new)
+        for old, new in pairs
+        if old and new and (old.selector, set(old.routes)) != (new.selector, set(new.routes))
+    ]
+
+
+def for_team(then: State, services: Sequence[Rerouted]) -> Iterator[Unknown]:
+    """Yield what the controller's review of one Namespace does not compare."""
+    for _, new in services:
+        key = _SERVICES, *new.key
+        text = (
+            f"{then.location(key, ['spec']) or 'the change'}: Service {key[2]} leads to other Pods or ports"
+        )
+        yield Unknown(
+            then.subject(key), text, "check its clients with `antctl explain`, then add --exclude Service"
+        )
+
+
+def affecting(unchanged: Sequence[Unknown], namespaces: set[str], found: Report) -> list[Unknown]:
+    """Return the unchanged unknowns that matter if the objects of these Namespaces change.
+
+    Hidden Pods are compared through a stand-in, so they matter only if an entry has that stand-in.
+    """
+    names = {name for each in found.changes for name in (*each.sources, *each.destinations)}
+    affected = {name.removesuffix("/{}") for name in names if name.endswith("/{}")}
+
+    def matters(unknown: Unknown) -> bool:
+        if unknown.hides is Hides.PODS:
+            return unknown.namespace in affected if unknown.namespace else bool(affected - {"{}"})
+        nearby = not unknown.peer_namespace or unknown.peer_namespace in namespaces
+        return unknown.hides is Hides.ANYTHING and bool(namespaces) and nearby
+
+    return list(
+        {
+            (each.subject, each.text.partition(": ")[2] or each.text): each
+            for each in filter(matters, unchanged)
+        }.values()
+    )
