@@ -23,3 +23,4 @@ def claims_of(example: str) -> dict[tuple[str, ...], str]:
 
 EXAMPLES = {next(yaml.safe_load_all(text))["metadata"]["name"]: text for text in blocks("tasks/policies.md")}
 LAYER_7, EXTERNAL_NODE = EXAMPLES.pop("read-only"), EXAMPLES.pop("server")  # these need labs of their own
+API_SERVICE, API_ENDPOINTS = EXAMPLES.pop("api-service"), EXAMPLES.pop("api-endpoints")  # and these a cluster
