@@ -3,30 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
+from antctl.repository import merge
 from antctl.repository.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
 from antctl.repository.state import Key, State
 from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import Tier, tier_name
-from apis.kubernetes.core import Pod
+from apis.kubernetes.core import Pod, Service
 from computation.lint.checks import lint
+from computation.lint.context import Context, KnownService
 from computation.lint.findings import POLICY_TYPES, Check, Finding
 from computation.lint.selectors import uses_namespace_labels
+from computation.lint.spelling import closest
 from computation.reachability.peers import listed
 from computation.reachability.sets import TooComplex
 from computation.reachability.snapshot import ObjectKey, Snapshot, key_of
 from runtime.locations import Location
 
 ANNOTATION: Final = "policy.antrea.io/lint-ignore"
+_SUBJECTS: Final = frozenset({Pod, Service, Group, *POLICY_TYPES.values()})
 _POLICY_NAMES: Final = {kind: name for name, kind in BY_SOURCE_TYPE.items()}
 
 
 class Result(NamedTuple):
-    """A finding about the policy, group or workload ``subject``, with the ``workloads`` that it affects."""
+    """A finding about a policy, group, Service or workload, with the ``workloads`` that it affects."""
 
     check: Check
     is_note: bool
@@ -58,14 +61,12 @@ def report(state: State, namespace: str = "") -> Report:
     keys = {key_of(value): key for key, value in state.objects.items()}
     _check_tiers(state, snapshot, keys)
     try:
-        found = lint(snapshot)
+        found = lint(snapshot, _context(state, keys))
     except TooComplex as error:
         raise CommandError(
             f"cannot lint, because {error}: simplify them, or lint fewer with --from"
         ) from None
-    own = [
-        key for key in keys if key[0] in (Pod, Group, *POLICY_TYPES.values()) and namespace in ("", key[1])
-    ]
+    own = [key for key in keys if key[0] in _SUBJECTS and namespace in ("", key[1])]
     found += (each for key in own for each in _unknown_checks(key, _ignored(state, keys[key])))
     results: dict[object, Result] = {}
     silenced = set()
@@ -87,7 +88,7 @@ def report(state: State, namespace: str = "") -> Report:
         (each._replace(workloads=sorted(set(each.workloads))) for each in results.values()),
         key=lambda each: (each.is_note, each.location or ("", 0), each.subject, each.field, each.message),
     )
-    policies = [snapshot.objects[key] for key in own if key[0] not in (Pod, Group)]
+    policies = [snapshot.objects[key] for key in own if key[0] in POLICY_TYPES.values()]
     warnings = list(state.notes)
     inactive = {each.uid for each in snapshot.graph.policies() if each.staged or each.barred_by}
     if count := sum(each.metadata.uid in inactive for each in policies):
@@ -100,6 +101,23 @@ def report(state: State, namespace: str = "") -> Report:
     if namespace:
         warnings.append(f"only findings that involve Namespace {namespace} are shown")
     return Report(ordered, len(silenced), len(policies), warnings)
+
+
+def _context(state: State, keys: dict[ObjectKey, Key]) -> Context:
+    """Collect the Services and manifests. On a cluster, use the manifests that kubectl has recorded."""
+    services, manifests = [], {}
+    for key, state_key in keys.items():
+        identity = state_key[0].resource, *state_key[1:]
+        if key[0] is Service and (routing := state.routing(state_key)):
+            spec = state.document(identity).get("spec") or {}
+            names = [each.get("name") or "" for each in spec.get("ports") or ()]
+            services.append(KnownService(routing, names, spec.get("clusterIP") == "None"))
+        elif key[0] in POLICY_TYPES.values():
+            if entry := state.entries.get(identity):
+                manifests[key] = entry.document
+            elif stored := state.document(identity):
+                manifests[key] = merge.last_applied(stored)
+    return Context(services, state.settings.service_ranges, manifests)
 
 
 def _check_tiers(state: State, snapshot: Snapshot, keys: dict[ObjectKey, Key]) -> None:
@@ -119,8 +137,8 @@ def _ignored(state: State, key: Key) -> list[str]:
 def _unknown_checks(key: ObjectKey, names: list[str]) -> Iterator[Finding]:
     for name in names:
         if name not in list(Check):
-            near = get_close_matches(name, list(Check), 1)
-            remedy = f"did you mean {near[0]}?" if near else f"use {', '.join(Check)}"
+            near = closest(name, Check)
+            remedy = f"did you mean {near}?" if near else f"use {', '.join(Check)}"
             text = f"{ANNOTATION} names the unknown check {name!r}: {remedy}"
             yield Finding(Check.UNKNOWN_CHECK, key, ("metadata", "annotations", ANNOTATION), text)
 

@@ -141,13 +141,8 @@ class Coverage:
         """Return whether the model shows everything that a policy, or one of its rules, may match."""
         objects = self._snapshot.objects
         spec = objects[key].spec
-        written = [spec]
-        if rule:
-            own = getattr(spec, SECTIONS[rule.direction])[rule.position]
-            written = [own, *(getattr(spec, "applied_to", None) or ())]
-        return key not in self._snapshot.malformed and not any(
-            specs.is_open_ended(part, key[1], objects) for each in written for _, part in specs.parts(each)
-        )
+        written = getattr(spec, SECTIONS[rule.direction])[rule.position] if rule else spec
+        return key not in self._snapshot.malformed and not specs.is_incomplete(objects, key, written)
 
     def _subjects(self, rule: Rule) -> Iterable[int]:
         return (subject for group in rule.targets for subject in self._generic.subjects[group])

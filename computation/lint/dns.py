@@ -8,6 +8,7 @@ from typing import Final
 
 from apis.labels import EVERYTHING, parse
 from computation.lint.findings import Check, Finding, pod_keys, policy_key, rule_path, rule_text
+from computation.lint.specs import specific_groups
 from computation.reachability import dimensions, evaluating
 from computation.reachability.evaluating import Decision
 from computation.reachability.members import ADDRESSES, POD
@@ -15,7 +16,6 @@ from computation.reachability.model import Model
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.peers import PeerSelector
 from computation.reachability.rules import EGRESS, INGRESS, Net, Rule
-from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import ConnectionSet
 from computation.reachability.snapshot import Snapshot
 
@@ -36,6 +36,13 @@ _POD_NETWORKS: Final = _to(["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc
 _NODE_CACHE: Final = _to(["169.254.20.10", "169.254.25.10"])  # the usual addresses of NodeLocal DNSCache
 
 
+def has_cache(snapshot: Snapshot) -> bool:
+    """Return whether the Pods of NodeLocal DNSCache are known."""
+    return any(
+        (pod.metadata.labels or {}).get("k8s-app") == "node-local-dns" for pod in snapshot.pods.values()
+    )
+
+
 class DNSCheck:
     """The model must have a stand-in for SERVERS."""
 
@@ -54,17 +61,11 @@ class DNSCheck:
         outside = model.of_kind(ADDRESSES)
         self._expected = PeerMap.of(self._servers, _POD_NETWORKS & _QUERIES)
         self._remedy = f"allow UDP and TCP port 53 to {SERVERS}"
-        if "node-local-dns" in names.values():
+        if has_cache(snapshot):
             self._expected = PeerMap.of(outside, _NODE_CACHE & _QUERIES)
             self._remedy = "allow UDP and TCP port 53 to the addresses of NodeLocal DNSCache with an ipBlock"
             self._servers_known = True
-        # The groups that select particular Pods, rather than whole Namespaces.
-        self._specific = {
-            use.group
-            for policy in enforced_policies(snapshot.graph)
-            for use in uses_of(snapshot.graph, policy)
-            if any(each.positive_values for each in use.selector.labels.requirements)
-        }
+        self._specific = specific_groups(snapshot.graph)
         self._clients = self._specific.intersection(
             name
             for rule in model.state.all_rules()

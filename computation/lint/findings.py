@@ -40,6 +40,11 @@ class Check(StrEnum):
     PRIORITY_CONFLICT = "priority-conflict"
     UNMATCHED_SELECTOR = "unmatched-selector"
     DNS_BLOCKED = "dns-blocked"
+    SERVICE_BLOCKED = "service-blocked"
+    SERVICE_PORT = "service-port"
+    CLUSTER_IP = "cluster-ip"
+    UNKNOWN_PORT_NAME = "unknown-port-name"
+    EMPTY_FIELD = "empty-field"
     UNKNOWN_CHECK = "unknown-check"
     UNPROTECTED = "unprotected-workload"
     EXPOSED = "exposed-workload"
@@ -51,6 +56,11 @@ DESCRIPTIONS: Final = {
     Check.PRIORITY_CONFLICT: "Policies with the same tier and priority disagree about a connection.",
     Check.UNMATCHED_SELECTOR: "A selector or reference matches nothing.",
     Check.DNS_BLOCKED: "Egress rules block the cluster's DNS.",
+    Check.SERVICE_BLOCKED: "Policies let no client use a port of a Service.",
+    Check.SERVICE_PORT: "A rule names the port of a Service instead of its targetPort.",
+    Check.CLUSTER_IP: "An IP block names a ClusterIP, which policies never see.",
+    Check.UNKNOWN_PORT_NAME: "No selected Pod has a port with this name.",
+    Check.EMPTY_FIELD: "An empty field makes a rule match all ports or peers.",
     Check.UNKNOWN_CHECK: "An annotation silences a check that does not exist.",
     Check.UNPROTECTED: "No ingress policy applies to a workload.",
     Check.EXPOSED: "A workload's policies admit every address.",

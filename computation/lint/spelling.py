@@ -1,4 +1,4 @@
-"""Find the known label that a selector was probably meant to have."""
+"""Find the known label or name that a user probably meant. `is_close` is the one rule for suggestions."""
 
 from __future__ import annotations
 
@@ -6,12 +6,43 @@ import re
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable
-from difflib import get_close_matches
 from typing import Final
 
 _NAME_KEYS: Final = ("app", "app.kubernetes.io/name", "k8s-app", "name")  # easily confused
 _NEIGHBORS: Final = 8  # on each side in alphabetical order, to look for the nearest label among
 _WORD: Final = re.compile(r"[a-z]+|[0-9]+")
+_SERIES: Final = (frozenset("abc"), frozenset("xyz"))  # last letters that number things, as in zonea
+
+
+def is_close(written: str, known: str) -> bool:
+    """Return whether one text is a typo of the other, or its long form, such as postgresql or redis-server.
+
+    Texts that differ in a number or a short word are siblings, not close: v1 and v2, app-a and app-b.
+    """
+    return is_typo(written, known) or _is_extended(*sorted((_words(written), _words(known)), key=_length))
+
+
+def closest(written: str, known: Iterable[str]) -> str | None:
+    """Return the best of the other texts that are close, if there is one."""
+    close = (each for each in known if each != written and is_close(written, each))
+    return min(close, key=lambda each: (not is_typo(written, each), len(each), each), default=None)
+
+
+def is_typo(written: str, known: str) -> bool:
+    """Return whether two texts differ only in case and punctuation, or by one slip in one word."""
+    ours, theirs = _words(written), _words(known)
+    if "".join(ours) == "".join(theirs):
+        return bool(ours)
+    if (pair := _differing_words(ours, theirs)) is None or not "".join(pair).isalpha():
+        return False
+    short, long = sorted(pair, key=len)
+    if len(short) < len(long):  # db and pdb are different words, but dbb is not one
+        return short in _deletions(long) and len(short) >= (2 if set(short) == set(long) else 3)
+    if sorted(short) == sorted(long):
+        return not _deletions(short).isdisjoint(_deletions(long))
+    if short[:-1] == long[:-1] and any({short[-1], long[-1]} <= each for each in _SERIES):
+        return False
+    return len(short) >= 5 and sum(a != b for a, b in zip(short, long, strict=True)) == 1
 
 
 class Vocabulary:
@@ -30,34 +61,49 @@ class Vocabulary:
         synonyms = [f"{each}={value}" for each in _NAME_KEYS if key in _NAME_KEYS]
         variants = _variants(label).union(map(_squeezed, synonyms))
         similar = {each for variant in variants for each in self._by_variant.get(variant, ())} - {label}
-        return min((each for each in similar if each in synonyms or _is_typo(label, each)), default=None)
+        return min((each for each in similar if each in synonyms or is_typo(label, each)), default=None)
 
     def nearest(self, label: str) -> str | None:
-        """Return a similar label with the same key, if there is one."""
+        """Return a label with the same key and a close value, if there is one."""
         at, key = bisect_left(self._sorted, label), label[: label.index("=") + 1]
         nearby = self._sorted[max(at - _NEIGHBORS, 0) : at + _NEIGHBORS]
-        values = [each.removeprefix(key) for each in nearby if each.startswith(key) and each != label]
-        return next((key + each for each in get_close_matches(label.removeprefix(key), values, 1, 0)), None)
+        value = closest(
+            label.removeprefix(key), (each[len(key) :] for each in nearby if each.startswith(key))
+        )
+        return value and key + value
 
 
-def _squeezed(label: str) -> str:
-    return "".join(_WORD.findall(label.lower()))
+def _words(text: str) -> list[str]:
+    return _WORD.findall(text.lower())
+
+
+def _squeezed(text: str) -> str:
+    return "".join(_words(text))
+
+
+def _length(words: list[str]) -> int:
+    return sum(map(len, words))
+
+
+def _deletions(text: str) -> set[str]:
+    return {text[:at] + text[at + 1 :] for at, letter in enumerate(text) if letter.isalpha()}
 
 
 def _variants(label: str) -> set[str]:
     """Return the label without each of its letters. Labels that are one edit apart share a variant."""
     text = _squeezed(label)
-    return {text, *(text[:at] + text[at + 1 :] for at, letter in enumerate(text) if letter.isalpha())}
+    return {text, *_deletions(text)}
 
 
-def _is_typo(written: str, known: str) -> bool:
-    """Tell a typo from a sibling's name, such as team-a and team-b, for labels that share a variant."""
-    if _squeezed(written) == _squeezed(known):
-        return True
-    ours, theirs = _WORD.findall(written.lower()), _WORD.findall(known.lower())
-    if len(ours) != len(theirs):
-        return False
-    a, b = next(pair for pair in zip(ours, theirs, strict=True) if pair[0] != pair[1])
-    if len(a) != len(b):
-        return min(len(a), len(b)) >= 2
-    return sorted(a) == sorted(b) or (len(a) >= 5 and sum(x != y for x, y in zip(a, b, strict=True)) == 1)
+def _differing_words(ours: list[str], theirs: list[str]) -> tuple[str, str] | None:
+    """Return the only pair of words in which two texts differ, if that is all."""
+    pairs = [(a, b) for a, b in zip(ours, theirs, strict=False) if a != b]
+    return pairs[0] if len(ours) == len(theirs) and len(pairs) == 1 else None
+
+
+def _is_extended(short: list[str], long: list[str]) -> bool:
+    if pair := _differing_words(short, long):
+        stem, word = pair
+        return word.isalpha() and word.startswith(stem) and len(stem) >= max(5, len(word) * 2 / 3)
+    *common, added = long or [""]
+    return common == short and _length(short) >= 4 and len(added) >= 3 and added.isalpha()

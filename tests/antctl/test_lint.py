@@ -214,10 +214,11 @@ def test_sound_policies_get_no_finding_or_note(lint: Lint, policies: str) -> Non
 @pytest.mark.parametrize(
     ("policies", "note"),
     [
-        (client("app: webhook"), "the nearest label is app=web"),
-        (client("version: v2"), "the nearest label is version=v1"),
-        (client("team: team-b"), "the nearest label is team=team-a"),
-        (client("app: lb"), "the nearest label is app=db"),
+        (client("tier: frontend-proxy"), "the nearest label is tier=frontend"),
+        (client("app: webhook"), "app=webhook in Namespace shop ["),
+        (client("version: v2"), "version=v2 in Namespace shop ["),
+        (client("team: team-b"), "team=team-b in Namespace shop ["),
+        (client("app: lb"), "app=lb in Namespace shop ["),
         (client("k8s-app: kube-dns"), "there are some in Namespace kube-system"),
         (client("k8s-app: node-local-dns") + NODE_CACHE.replace("kube-system", "shop"), "use the host"),
         (
