@@ -68,7 +68,6 @@ class Locator:
         text = self._text.replace("\r\n", "\n").replace("\r", "\n")
         try:
             spans = list(_json_spans(text))
-            text = text.replace("\\ud", "\\u0").replace("\\uD", "\\u0")  # YAML has no surrogate pairs
         except (ValueError, RecursionError):
             text, spans = _SEPARATOR.sub("   ", text), _yaml_spans(text)
         found, line, counted = [], 1, 0
@@ -97,7 +96,9 @@ def _outline(text: str) -> _Node:
     """Return the lines of a document's keys and list items. An alias has no children."""
     import yaml  # imported lazily, to keep antctl's startup fast
 
-    events: Iterator[Any] = yaml.parse(text, Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+    from runtime.yamltext import from_json
+
+    events: Iterator[Any] = yaml.parse(from_json(text), Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))
 
     def fill(node: _Node, start: yaml.Event) -> None:
         for event in events if isinstance(start, yaml.CollectionStartEvent) else ():

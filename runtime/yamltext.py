@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import copy
+import json
 import math
 import re
 from collections.abc import Iterator
@@ -40,6 +41,12 @@ _COLLECTIONS = frozenset((f"{_TAG}map", f"{_TAG}seq", f"{_TAG}set", "!"))
 _STARTS = (yaml.MappingStartEvent, yaml.SequenceStartEvent)
 _ENDS = (yaml.MappingEndEvent, yaml.SequenceEndEvent)
 _NO_BREAK = "\u00a0"
+_SEPARATOR = re.compile(r"^(---(?=\s|\Z))", re.MULTILINE)
+# In a JSON string: an escaped surrogate pair, or a character that YAML rejects or reads as a line break.
+_JSON_ONLY = re.compile(
+    r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|[\x7f-\x9f\u2028\u2029\ufffe\uffff]"
+)
+_JSON_TOKEN = re.compile(rf"{_JSON_ONLY.pattern}|\\.")
 
 
 class YAMLError(ValueError):
@@ -94,11 +101,37 @@ def documents(
     """Every document of the text, as JSON data. ``separated`` rejects a repeated top-level key, which is what
     a missing ``---`` looks like. Raises YAMLError."""
     try:
-        yield from _Builder(strict, separated, verbatim).run(text)
+        yield from _Builder(strict, separated, verbatim).run(
+            from_json(text) if isinstance(text, str) else text
+        )
     except yaml.YAMLError as error:
         raise YAMLError(_explained(error, text)) from error
     except (UnicodeError, OverflowError) as error:
         raise YAMLError(str(error)) from error
+
+
+def from_json(text: str) -> str:
+    """Respell the characters of JSON documents that YAML reads differently. Lines keep their numbers."""
+    if not _JSON_ONLY.search(text):
+        return text
+    return "".join(
+        _JSON_TOKEN.sub(_respelled, each) if _is_json(each) else each for each in _SEPARATOR.split(text)
+    )
+
+
+def _is_json(text: str) -> bool:
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def _respelled(token: re.Match[str]) -> str:
+    if len(token[0]) == 2:  # another escape, such as that of a backslash
+        return token[0]
+    character = json.loads(f'"{token[0]}"')
+    return f"\\U{ord(character):08x}"
 
 
 def _explained(error: yaml.YAMLError, text: str | bytes) -> str:
