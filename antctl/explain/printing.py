@@ -1,4 +1,4 @@
-"""Format an explanation for the terminal, escaping control characters in text from the cluster."""
+"""Format an explanation for the terminal, escaping control characters and line breaks in names."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from antctl.explain.flows import Flows
 from antctl.output.names import end_text, policy_text
 from antctl.output.table import render
 from antctl.output.terminal import wrapped
-from antctl.output.text import visible
+from antctl.output.text import inline, visible
 
 Document = dict[str, Any]
 
@@ -81,6 +81,7 @@ def lines(
     title: str, review: Document, ends: dict[str, str], flows: dict[str, Flows], notes: list[str]
 ) -> str:
     """Return the whole explanation. ``ends`` and ``flows`` are by direction (egress, ingress)."""
+    title, review, ends, notes = _escaped([title, review, ends, notes])
     status = review["status"]
     found = [wrapped(f"{title}: {status['verdict']}"), *(wrapped(f"({note})") for note in notes)]
     found += [wrapped(f"warning: {warning}") for warning in status.get("warnings", ())]
@@ -98,6 +99,15 @@ def lines(
                     subject = end_text(reached(staged, review["spec"])[0])
                 found += ["", *_side(f"{words} {subject}", answer, None)]
     return visible("\n".join(found)) + "\n"
+
+
+def _escaped(value: Any) -> Any:
+    """Return JSON data in which no string has a line break."""
+    if isinstance(value, dict):
+        return {key: _escaped(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return list(map(_escaped, value))
+    return inline(value) if isinstance(value, str) else value
 
 
 def written_rules(answer: Document) -> list[Document]:
@@ -139,9 +149,9 @@ def _side(head: str, answer: Document, flows: Flows | None) -> list[str]:
         found += [f"    {message}" for message in enforcement.get("messages") or ()]
     if flows is not None and flows.flows:
         found.append(f"  enforced by, with {flows.packets} packets so far:")
-        found += [f"    {flow}" for flow in flows.flows]
+        found += [f"    {inline(flow)}" for flow in flows.flows]
     elif flows is not None and flows.unknown:
-        found.append(f"  flow not known: {flows.unknown}")
+        found.append(f"  flow not known: {inline(flows.unknown)}")
     return found
 
 

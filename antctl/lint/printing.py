@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from functools import cache
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from antctl.lint.report import ANNOTATION, Report, Result
-from antctl.output.text import visible
+from antctl.output.text import inline
 from computation.lint.findings import DESCRIPTIONS
 from computation.reachability.peers import listed
 from runtime.version import VERSION
@@ -36,7 +37,7 @@ def text(report: Report) -> str:
         f"Policies: {report.policies}, findings: {report.findings}, "
         f"notes: {notes.total()}, silenced: {report.silenced}"
     )
-    return visible("\n".join(lines)) + "\n"
+    return "\n".join(map(inline, lines)) + "\n"
 
 
 def document(report: Report) -> dict[str, Any]:
@@ -62,23 +63,29 @@ def sarif(report: Report) -> dict[str, Any]:
     uri_of = cache(_uri)
 
     def result(each: Result) -> dict[str, Any]:
-        location: dict[str, Any] = {"logicalLocations": [{"fullyQualifiedName": each.subject}]}
+        location: dict[str, Any] = {"logicalLocations": [{"fullyQualifiedName": inline(each.subject)}]}
         if each.location and (uri := uri_of(each.location.file)):
             location["physicalLocation"] = {
                 "artifactLocation": {"uri": uri},
                 "region": {"startLine": each.location.line},
             }
-        message = {"text": _sentence(each)}
+        message = _message(_sentence(each))
         return {"ruleId": each.check, "level": _level(each), "message": message, "locations": [location]}
 
-    rules = [{"id": check, "shortDescription": {"text": about}} for check, about in DESCRIPTIONS.items()]
-    warnings = [{"message": {"text": each}} for each in report.warnings]
+    rules = [{"id": check, "shortDescription": _message(about)} for check, about in DESCRIPTIONS.items()]
+    warnings = [{"message": _message(each)} for each in report.warnings]
     run = {
         "tool": {"driver": {"name": "antctl lint", "version": VERSION, "rules": rules}},
         "invocations": [{"executionSuccessful": True, "toolExecutionNotifications": warnings}],
         "results": list(map(result, report.results)),
     }
     return {"$schema": _SARIF_SCHEMA, "version": "2.1.0", "runs": [run]}
+
+
+def _message(text: str) -> dict[str, str]:
+    """Return a SARIF message without placeholders (section 3.11.5) or links (3.11.6)."""
+    text = inline(text).replace("{", "{{").replace("}", "}}")
+    return {"text": re.sub(r"[][\\]", r"\\\g<0>", text) if "](" in text else text}
 
 
 def _uri(file: str) -> str | None:

@@ -9,6 +9,8 @@ from typing import Any
 # Characters that json.dumps keeps, although terminals obey them or YAML does not read them as text.
 _UNSAFE = {code: f"\\u{code:04x}" for code in (*range(0x7F, 0xA0), 0x2028, 0x2029, 0xFFFE, 0xFFFF)}
 _ESCAPES = _UNSAFE | {ord(each): f"\\u{ord(each):04x}" for each in "<>&"}
+# The first character of a command in the log of a CI job, such as ::error:: or ##[error], but not of ::1.
+_CI_COMMAND = re.compile(r"(?im)^ *:(?=:[a-f-]*[g-z])|#(?=#(?:vso)?\[)")
 
 
 def to_json(value: Any) -> str:
@@ -17,16 +19,17 @@ def to_json(value: Any) -> str:
 
 
 def visible(text: str) -> str:
-    """Escape control characters, so that text cannot move the terminal's cursor or change its colors."""
-    return "".join(
+    """Escape control characters and CI commands, so that text cannot instruct a terminal or a CI system."""
+    text = "".join(
         each if each.isprintable() or each == "\n" else each.encode("unicode_escape").decode()
         for each in text
     )
+    return _CI_COMMAND.sub(lambda found: f"{found[0][:-1]}\\x{ord(found[0][-1]):02x}", text)
 
 
 def inline(text: str) -> str:
     """Escape line breaks too, so that a name cannot start a line of its own."""
-    return visible(text).replace("\n", "\\n")
+    return visible(text.replace("\n", "\\n"))
 
 
 def plain(value: Any) -> Any:
@@ -98,7 +101,9 @@ def _entry(head: str, value: Any) -> list[str]:
 
 def _is_literal(value: Any) -> bool:
     """Return whether the value is a multi-line string that needs no escapes, which a block cannot have."""
-    return isinstance(value, str) and "\n" in value and set(_CONTROL.findall(value)) <= {"\n", "\t"}
+    if not isinstance(value, str) or "\n" not in value:
+        return False
+    return set(_CONTROL.findall(value)) <= {"\n", "\t"} and not _CI_COMMAND.search(value.expandtabs())
 
 
 def _literal(text: str) -> list[str]:

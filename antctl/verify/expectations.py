@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from antctl.connections import destination
 from antctl.errors import CommandError
+from antctl.output.text import inline
 from apis import labels
 from apis.naming import SERVICE_ACCOUNT_LABEL
 from computation.reachability.members import ENTITY, NODE, POD, REMOTE_POD
@@ -84,7 +85,7 @@ def errors_at(location: Location) -> Iterator[None]:
     try:
         yield
     except CommandError as error:
-        raise CommandError(f"{location}: {error}") from None
+        raise CommandError(inline(f"{location}: {error}")) from None
 
 
 def read(path: str, namespace: str) -> Suite:
@@ -97,10 +98,11 @@ def read(path: str, namespace: str) -> Suite:
             userfiles.document(text, file, strict=True)
     except userfiles.UserFileError as error:
         hint = "; put selectors and wildcards in quotes" if re.search("column|alias", str(error)) else ""
-        raise CommandError(f"{error}{hint}") from None
+        raise CommandError(inline(f"{error}{hint}")) from None
     locator = Locator(file, text)
     if len(documents) > 1:
-        raise CommandError(f"{locator.locate(document=1)}: a second document: move it to a file of its own")
+        with errors_at(locator.locate(document=1)):
+            raise CommandError("a second document: move it to a file of its own")
     return _Reader(locator, namespace).suite(documents[0] if documents else {})
 
 
@@ -134,7 +136,8 @@ class _Reader(NamedTuple):
         sources, destinations = (self._side(value[key], (*path, key)) for key in ("from", "to"))
         for term in sources.included + sources.excepted:
             if term.protocol:
-                raise CommandError(f"{term.location}: {term.text}: move the port or protocol to 'to'")
+                with errors_at(term.location):
+                    raise CommandError(f"{term.text}: move the port or protocol to 'to'")
         name = str(value.get("name") or f"{verdict} {sources} → {destinations}")
         return Expectation(self.locator.locate(path), name, sources, destinations, verdict == "allow")
 
@@ -170,7 +173,7 @@ class _Reader(NamedTuple):
                 raise self._error((*path, key), f"unknown key {key!r}: use {', '.join(known)}{hint}")
 
     def _error(self, path: FieldPath, message: str) -> CommandError:
-        return CommandError(f"{self.locator.locate(path)}: {message}")
+        return CommandError(inline(f"{self.locator.locate(path)}: {message}"))
 
 
 def _term(location: Location, text: str, namespace: str) -> Term:

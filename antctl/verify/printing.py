@@ -10,8 +10,9 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 import msgspec
 
-from antctl.output.text import visible
+from antctl.output.text import inline
 from antctl.verify.results import FAILED, PASSED, STATUSES, UNKNOWN, Result
+from computation.reachability.members import in_words
 
 
 def table(results: Sequence[Result]) -> str:
@@ -21,7 +22,7 @@ def table(results: Sequence[Result]) -> str:
             lines.append(f"{each.expectation.location}: {each.status.lower()}: {each.expectation.name}")
             lines += (f"    {line}" for line in _details(each))
     lines.append(", ".join(f"{count} {status}" for status, count in _counts(results).items() if count))
-    return visible("\n".join(lines)) + "\n"
+    return "\n".join(map(inline, lines)) + "\n"
 
 
 def document(results: Sequence[Result], notes: Sequence[str]) -> dict[str, Any]:
@@ -42,13 +43,13 @@ def document(results: Sequence[Result], notes: Sequence[str]) -> dict[str, Any]:
 def junit(results: Sequence[Result]) -> str:
     """Return one test suite for each file. An unknown result is an error."""
     root = Element("testsuites", _totals(results), name="antctl verify")
-    for file, group in groupby(results, lambda each: visible(each.expectation.location.file)):
+    for file, group in groupby(results, lambda each: inline(each.expectation.location.file)):
         own = list(group)
         suite = SubElement(root, "testsuite", _totals(own), name=file)
         for each in own:
-            name, line = visible(each.expectation.name), str(each.expectation.location.line)
+            name, line = inline(each.expectation.name), str(each.expectation.location.line)
             case = SubElement(suite, "testcase", name=name, classname=file, file=file, line=line)
-            if details := list(map(visible, _details(each))):
+            if details := list(map(inline, _details(each))):
                 problem = SubElement(
                     case, "failure" if each.status == FAILED else "error", message=details[0]
                 )
@@ -71,7 +72,8 @@ def _details(result: Result) -> Iterator[str]:
         traffic = found.traffic + (" over IPv6" if found.ip_family == "IPv6" else "")
         verdict = "denied" if result.expectation.allow else "allowed"
         condition = found.condition and f" if {found.condition}"
-        yield f"{found.source} → {found.destination}, {traffic}, is {verdict}{condition}"
+        source, destination = (in_words(each, one=True) for each in (found.source, found.destination))
+        yield f"{source} → {destination}, {traffic}, is {verdict}{condition}"
         for reason in found.reasons:
             places = ", ".join(f"{each.file}:{each.line}" for each in reason.rules if each.file)
             yield f"{reason.direction}: {reason.text}" + (places and f" ({places})")

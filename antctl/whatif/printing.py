@@ -8,16 +8,15 @@ from typing import Any, Final
 import msgspec
 
 from antctl.output.terminal import wrapped
-from antctl.output.text import visible
+from antctl.output.text import inline
 from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPENS, Difference, Key
 from computation.reachability.describing import ANY_TRAFFIC, short_traffic_text
-from computation.reachability.members import OTHER_PODS
+from computation.reachability.members import in_words
 from computation.whatif.changes import OUTSIDE, UNDECLARED_PORTS, Change, Usage
 from runtime.text import abbreviate
 
 SHOWN: Final = 3  # pods that are named in a line
 WORDS: Final = {OPENS: "opens", CLOSES: "closes", MAY_OPEN: "may open", MAY_CLOSE: "may close"}
-_PHRASES: Final = {OUTSIDE: "outside the Namespace", str(OTHER_PODS): "Pods of unknown Namespaces"}
 
 
 def document(differences: Iterable[tuple[Difference, str]], pods: int, notes: list[str]) -> dict[str, Any]:
@@ -50,14 +49,14 @@ def changes_table(changes: list[Change], pods: int, hint: bool = True) -> str:
         by_reason.setdefault(each.reason, []).append(line)
         if each.in_use:
             by_reason[each.reason].append(f"  ! {usage(each.in_use)}")
-    lines = [wrapped(line) for reason, some in by_reason.items() for line in (*some, f"    {reason}")]
+    lines = [wrapped(inline(line)) for reason, some in by_reason.items() for line in (*some, f"    {reason}")]
     lines.append("")
     if hint and any(len(names) > SHOWN for each in changes for names in (each.sources, each.destinations)):
         lines.append("-o yaml lists every source and destination")
     found = ", ".join(f"{count} {_verb(change, count)}" for change, count in counts.items() if count)
     scope = "of" if any([OUTSIDE] in (each.sources, each.destinations) for each in changes) else "between"
     lines.append(f"connections {scope} the {pods} Pods: {found}" if between_pods else f"connections: {found}")
-    return visible("\n".join(lines)) + "\n"
+    return "\n".join(lines) + "\n"
 
 
 def _verb(change: str, count: int) -> str:
@@ -79,7 +78,9 @@ def some_pods(pods: tuple[Key, ...]) -> str:
 
 
 def _some(names: list[str]) -> str:
-    return abbreviate([_PHRASES.get(name, name) for name in names], SHOWN)
+    """List some names, and count the others. Stand-ins come last, because their descriptions are long."""
+    described = {name: "outside the Namespace" if name == OUTSIDE else in_words(name) for name in names}
+    return abbreviate([described[name] for name in sorted(names, key=lambda each: "{" in each)], SHOWN)
 
 
 def ports(change: Change) -> str:

@@ -7,6 +7,7 @@ from itertools import chain
 
 from computation.reachability.evaluating import allowed
 from computation.reachability.matching import applies, backend_group
+from computation.reachability.members import in_words
 from computation.reachability.model import Model
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS
@@ -41,7 +42,7 @@ def affected_sources(before: Model, after: Model) -> list[int]:
                 found[index] |= sources
             senders[changed_peers(index, EGRESS)] |= 1 << index
         except TooComplex as error:
-            raise error.about(after.classes[index][0]) from None
+            raise error.about(in_words(after.classes[index][0])) from None
     for destinations, sources in senders.items():
         for index in indexes(destinations):
             found[index] |= sources

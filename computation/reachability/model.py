@@ -11,7 +11,7 @@ from computation.reachability.ends import End
 from computation.reachability.evaluating import Decision
 from computation.reachability.explaining import FITS, OTHER_PEER, Direction, EvaluatedRule, isolating_rules
 from computation.reachability.matching import SUBJECT_ROLE, Peers, possible
-from computation.reachability.members import ADDRESSES, NODE, POD, REMOTE_POD, SERVICE, Member
+from computation.reachability.members import ADDRESSES, NODE, POD, REMOTE_POD, SERVICE, Member, in_words
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS, Rule, Rules
 from computation.reachability.sets import ALL, NONE, ConnectionSet, TooComplex
@@ -105,7 +105,7 @@ class Model:
         try:
             return evaluating.allowed(self.decisions(subject, direction, rules))
         except TooComplex as error:
-            raise error.about(self.classes[subject][0]) from None
+            raise error.about(in_words(self.classes[subject][0])) from None
 
     # --- both directions ---
 
@@ -152,7 +152,13 @@ class Model:
         """Return some of the connections, which must be possible, and the rules that decide them."""
         some, egress = self._decide(source, EGRESS, destination, connections)
         some, ingress = self._decide(destination, INGRESS, source, some)
-        return Witness(connections & some.for_some(dimensions.is_tie), egress, ingress)
+        some = connections & some.for_some(dimensions.is_tie)
+        ties = dimensions.ties(some)  # those that change the verdict, and not only its reason
+        egress, ingress = (
+            found._replace(tied=tuple(each for each in found.tied if dimensions.tie_of(each) in ties))
+            for found in (egress, ingress)
+        )
+        return Witness(some, egress, ingress)
 
     def _decide(
         self, subject: int, direction: str, peer: int, connections: ConnectionSet
@@ -174,7 +180,7 @@ class Model:
         ties = dimensions.ties(found)
         rivals = (each.rule for each in looks if ties and dimensions.tie_of(each.rule) in ties)
         tied = tuple(each for each in rivals if self.match(subject, each)[peer] & found)
-        return found, Direction(bool(opening), looks, rule, isolating, tied=tied if len(tied) > 1 else ())
+        return found, Direction(bool(opening), looks, rule, isolating, tied=tied)
 
 
 def _is_enforced(rule: Rule, kind: str) -> bool:

@@ -35,10 +35,12 @@ def drop_reason(found: Direction) -> DropReason | None:
 
 def reason(found: Direction, who: str) -> str:
     """Return a clause that gives the reason for the verdict. ``who`` names the endpoint."""
-    if not found.tied:
+    names = {f"{rule(each)} of {policy(each.policy)}": 0 for each in found.tied if each != found.decisive}
+    if not names:
         return _reason(found, who)
-    names = listed(dict.fromkeys(f"{rule(each)} of {policy(each.policy)}" for each in found.tied), " and ")
-    tie = f"{names} have the same tier, priority and position"
+    tie = (
+        f"{listed(names, ' and ')} {'have' if len(names) > 1 else 'has'} the same tier, priority and position"
+    )
     if found.allowed is None:
         return f"it depends on which rule the Node applies: {tie}; give the policies different priorities"
     return f"{_reason(found, who)}, but {tie}"

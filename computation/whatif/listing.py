@@ -21,7 +21,7 @@ from computation.reachability.dimensions import (
 )
 from computation.reachability.ends import Traffic
 from computation.reachability.matching import possible
-from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, Member
+from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, Member, in_words
 from computation.reachability.model import Model
 from computation.reachability.peermaps import indexes
 from computation.reachability.sets import ALL, ConnectionSet, Dimension, of_box
@@ -158,7 +158,7 @@ class Listing:
             denied &= possible(model.ends[index], role)
             if not connections & denied:
                 gone = "leaves the Pod network" if member.kind == POD else "is removed"
-                return f"{member} {'is new' if effect.opens else gone}"
+                return f"{in_words(member, one=True)} {'is new' if effect.opens else gone}"
         old, new = self._declared(receiver)
         denied -= of_ports(
             old | new if effect.scope == UNDECLARED_PORTS else new - old if effect.opens else old - new
@@ -170,7 +170,8 @@ class Listing:
         found = self._witness(model, sender, receiver, denied)  # it often covers all parts of the effect
         if not found.connections & connections:
             found = model.witness(sender, receiver, connections & denied)
-        return denial(found, str(source), str(destination), effect.opens, self._describe)
+        subjects = in_words(source, one=True), in_words(destination, one=True)
+        return denial(found, *subjects, effect.opens, self._describe)
 
 
 def order(change: Change) -> tuple[object, ...]:

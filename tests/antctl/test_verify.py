@@ -113,7 +113,7 @@ def test_policy_that_admits_only_web_meets_the_example(verify: Verify) -> None:
         (ONLY_WEB, "web", "web", "deny", FAILS, "shop/web-1 → shop/web-0"),
         (ONLY_WEB, "assumed/other/{app=web}", "db", "deny", HOLDS, ""),
         (admit("namespaceSelector: {}, " + WEB), "assumed/other/{app=web}", "db", "deny", FAILS, ""),
-        (BACKUP, "everything", "db", "deny", FAILS, "shop/{app=backup} →"),
+        (BACKUP, "everything", "db", "deny", FAILS, "a Pod with app=backup in Namespace shop →"),
         (BACKUP, "{except: 'assumed/shop/{app=backup}'}", "db", "deny", HOLDS, ""),
         (BACKUP, "assumed/shop/{app=backup}", "db:5432", "allow", HOLDS, ""),
         (admit(WEB, "http", "new"), "web", "assumed/{app=new}:80", "allow", UNKNOWN, "name the port"),

@@ -246,7 +246,8 @@ def test_pods_only_accepts_other_changes_and_counts_them(
         )
         code, out, _ = asked(folder, capsys, *words)
         assert code == 2
-        assert "node/{} → office/client, office/{fqdn=label}, TCP, if the request does not match HTTP" in out
+        peers = "other Nodes → office/client, Pods with fqdn=label in Namespace office"
+        assert f"{peers}, TCP, if the request does not match HTTP" in out
     assert asked(folder, capsys, "--from", path, "-f", path)[2] == ""
 
 

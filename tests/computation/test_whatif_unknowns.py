@@ -50,11 +50,11 @@ def table(before, after):
 
 
 DIFFERENT = {
-    "Pods of an operator": (policy("p", LEDGER), "", "→ shop/{app=ledger}, any port"),
+    "Pods of an operator": (policy("p", LEDGER), "", "→ Pods with app=ledger in Namespace shop, any port"),
     "one of several values": (
         admitting(among("web, job")),
         admitting(WEB),
-        "closes: shop/{app=job} → shop/db",
+        "closes: Pods with app=job in Namespace shop → shop/db",
     ),
     "Namespaces of other repositories": (
         admitting("podSelector: {}"),
@@ -64,7 +64,7 @@ DIFFERENT = {
     "the same labels in other Namespaces": (
         admitting(WEB),
         admitting(WEB + ", namespaceSelector: {}"),
-        "opens: {}/{app=web} → shop/db",
+        "opens: Pods with app=web in unknown Namespaces → shop/db",
     ),
     "a Pod that two selectors match": (
         policy("p", LEDGER) + policy("q", "podSelector: {matchLabels: {tier: open}}, ingress: [{}]"),
@@ -80,7 +80,7 @@ DIFFERENT = {
     "a rule for each Namespace, where none is known": (
         "",
         cluster_policy(TEAM, "ingress: [{action: Drop, from: [{namespaces: {match: Self}}]}]"),
-        "closes: {team=a}/{} → {team=a}/{}",
+        "closes: Pods of unknown Namespaces with team=a → Pods of unknown Namespaces with team=a",
     ),
     "the address of a Pod": (
         admitting("ipBlock: {cidr: 10.0.0.0/9}"),
@@ -101,7 +101,7 @@ DIFFERENT = {
     "other clusters": (
         only_from(WEB),
         only_from(WEB + ", scope: ClusterSet"),
-        "opens: clusterset/shop/{app=web} →",
+        "opens: Pods with app=web in Namespace shop in other clusters →",
     ),
     "clients of a Service": (
         "",

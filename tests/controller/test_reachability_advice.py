@@ -121,3 +121,17 @@ async def test_only_administrators_see_the_rule_of_a_cluster_policy(controller: 
     status = await review(controller, WEB, team=True)
     assert status["ingress"]["remedy"].startswith("ask a cluster administrator")
     assert "secret" not in json.dumps(status)
+
+
+async def test_only_administrators_see_tied_rules_of_cluster_policies(controller: Recorded) -> None:
+    for action in ("Accept", "Deny"):
+        rule = {"name": "secret", "action": action, "from": [{"namespaces": {}}]}
+        manifest = cluster_policy(ingress=[rule])
+        manifest["metadata"] = {"name": action.lower(), "uid": action}
+        apply(controller, manifest)
+    status = await review(controller, WEB)
+    assert status["verdict"] == "Unknown"
+    assert "accept and secret of K8sClusterNetworkPolicy:deny have the same" in status["ingress"]["reason"]
+    status = await review(controller, WEB, team=True)
+    assert status["verdict"] == "Unknown"
+    assert "secret" not in json.dumps(status)

@@ -147,6 +147,17 @@ def test_what_if_states_the_condition() -> None:
     assert f"may open: shop/web → shop/db, TCP port 80, if {ALLOW_WINS}" in table
 
 
+def test_reason_names_a_tie_only_if_it_changes_the_verdict() -> None:
+    ties = tiered("a", ("Allow", 80), ("Pass", 81)) + tiered("b", ("Drop", 80), ("Drop", 81))
+    changes = report(snapshot(""), snapshot(ties + policy("deny", "podSelector: {}")), set()).changes
+    rival = (
+        "drops it, but ingress[0] of AntreaClusterNetworkPolicy:a has the same tier, priority and position"
+    )
+    to_db = [each for each in changes if "shop/db" in each.destinations]
+    assert {each.change for each in to_db if "same tier" in each.reason} == {"MayClose"}
+    assert any(each.reason.endswith(rival) for each in to_db)
+
+
 def test_unchanged_tie_is_no_change() -> None:
     tie = tiered("drop", ("Drop", 80)) + tiered("allow", ("Allow", 80))
     found = report(snapshot(tie), snapshot(tie + tiered("more", ("Reject", 81))), set())
