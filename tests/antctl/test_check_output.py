@@ -87,6 +87,13 @@ def test_error_in_expectations_is_one_line(run: Run, text: str) -> None:
     assert (status, error.count("\n")) == (1, 1)
 
 
+def test_error_in_a_manifest_names_its_file_on_one_line(run: Run) -> None:
+    Path("new", "b\nINJECTED.yaml").write_text("[")
+    status, error = run("lint --from new")
+    assert status == 1
+    assert r"b\nINJECTED.yaml is not valid YAML" in error
+
+
 def test_sarif_message_has_no_link_or_placeholder(run: Run) -> None:
     (found,) = json.loads(run("lint --from new -o sarif")[1])["runs"]
     texts = [each["message"]["text"] for each in found["results"]]
