@@ -9,6 +9,7 @@ from antctl.errors import CommandError
 from antctl.repository import merge
 from antctl.repository.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
 from antctl.repository.state import Key, State
+from antctl.repository.unknowns import Hides
 from apis.antrea.groups import Group
 from apis.antrea.policies import AntreaPolicy
 from apis.antrea.tiers import Tier, tier_name
@@ -117,7 +118,8 @@ def _context(state: State, keys: dict[ObjectKey, Key]) -> Context:
                 manifests[key] = entry.document
             elif stored := state.document(identity):
                 manifests[key] = merge.last_applied(stored)
-    return Context(services, state.settings.service_ranges, manifests)
+    unread = frozenset(each.namespace for each in state.unknowns if each.hides is Hides.ANYTHING)
+    return Context(services, state.settings.service_ranges, manifests, unread)
 
 
 def _check_tiers(state: State, snapshot: Snapshot, keys: dict[ObjectKey, Key]) -> None:

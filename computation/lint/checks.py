@@ -34,5 +34,5 @@ def lint(snapshot: Snapshot, context: Context = NO_CONTEXT) -> list[Finding]:
     found += ClusterIPCheck(snapshot, context).findings()
     ports = PodPorts(snapshot, model, context.services)
     found += PortCheck(ports).findings()
-    found += ServiceCheck(ports).findings()
+    found += ServiceCheck(ports, context.unread).findings()
     return found

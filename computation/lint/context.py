@@ -28,11 +28,15 @@ class KnownService(NamedTuple):
 
 
 class Context(NamedTuple):
-    """``manifests`` has the policies as they are written, with the nulls that the API server drops."""
+    """``manifests`` has the policies as they are written, with the nulls that the API server drops.
+
+    ``unread`` has the Namespaces that may have more policies than are known; "" stands for all.
+    """
 
     services: Sequence[KnownService] = ()
     service_ranges: Sequence[Net] = ()
     manifests: Mapping[ObjectKey, Mapping[str, Any]] = MappingProxyType({})
+    unread: frozenset[str] = frozenset()
 
 
 NO_CONTEXT: Final = Context()

@@ -35,7 +35,8 @@ class _Diagnosis(NamedTuple):
 
 
 class ServiceCheck:
-    def __init__(self, ports: PodPorts) -> None:
+    def __init__(self, ports: PodPorts, unread: frozenset[str]) -> None:
+        self._unread = unread
         self._ports = ports
         self._model = ports.model
 
@@ -50,18 +51,19 @@ class ServiceCheck:
     ) -> Iterator[Finding]:
         backends = set(members)
         own = sum(1 << each for each in classes if backends.issuperset(self._model.classes[each]))
-        blocked, is_used = [], False
+        blocked, usable = [], []
         for index, route in enumerate(service.routing.routes):
             allowed = dict(self._ports.backends.clients(service.routing, route))
             peers = 0
             for each in allowed.values():
                 peers |= each.peers
             if peers & ~own or (peers and service.is_headless):
-                is_used |= not self._is_auxiliary(service, index, members[0])
+                usable.append(index)
             elif allowed and route.port:
                 blocked.append((index, route, next(iter(allowed)), bool(peers)))
         for index, route, backend, is_internal in blocked:
             cause, remedy, excuse = self._diagnose(route, backend, own)
+            is_used = not all(self._is_auxiliary(service, each, backend) for each in usable)
             if is_internal:
                 excuse = "its own Pods can use it"
             elif self._is_auxiliary(service, index, backend):
@@ -86,6 +88,8 @@ class ServiceCheck:
             found = self._blocked_at_backend(subject, rules, decided, own)
         if not backend.name:
             return found._replace(excuse="its Pods are not known, and other policies may select them")
+        if not self._unread.isdisjoint(("", backend.namespace)):
+            return found._replace(excuse="a policy that was not read may allow it")
         if any(map(self._is_incomplete, rules)):
             return found._replace(excuse="a rule may select more than is known")
         return found

@@ -13,6 +13,7 @@ from antctl.lint.report import report
 from antctl.repository import state
 from antctl.repository.merge import LAST_APPLIED, with_defaults
 from antctl.repository.settings import Settings
+from antctl.repository.unknowns import Unknown
 from computation.reachability.rules import Net
 from tests.antctl.server import Answer, FixedServer, write_kubeconfig
 from tests.antctl.test_lint import (
@@ -314,6 +315,14 @@ def test_block_within_the_service_range_is_a_finding(tmp_path: Path, cidr: str, 
     loaded.settings = Settings(service_ranges=(Net(4, 10 << 24, (10 << 24) + 0xFFFF),))
     found = [each for each in report(loaded).results if each.check == "cluster-ip"]
     assert [(each.is_note, str(remedy) in each.message) for each in found] == [(False, True)] * bool(remedy)
+
+
+@pytest.mark.parametrize(("namespace", "is_note"), [("", True), ("shop", True), ("office", False)])
+def test_unread_input_may_allow_a_blocked_port(tmp_path: Path, namespace: str, is_note: bool) -> None:
+    (tmp_path / "p.yaml").write_text(PODS + SQL + admit(6432))
+    loaded = state.of_files(str(tmp_path))
+    loaded.unknowns.append(Unknown("chart", "chart is not rendered", namespace=namespace))
+    assert [each.is_note for each in report(loaded).results if each.check == "service-blocked"] == [is_note]
 
 
 def test_cluster_is_checked_with_its_services_and_recorded_manifests(lint: Lint, tmp_path: Path) -> None:
