@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
@@ -14,111 +12,102 @@ from pathlib import Path
 from typing import Any, Final
 
 from antctl.errors import CommandError
-from antctl.repository import sources
+from antctl.repository import digests, kustomizations, sources, tools
+from antctl.repository.checkout import Checkout, real
+from antctl.repository.kustomizations import KUSTOMIZATIONS, file_in, inputs
+from antctl.repository.outputs import Output, mapping
 from antctl.repository.sources import Source
+from antctl.repository.staging import Stage
+from antctl.repository.tools import ToolError
+from antctl.repository.unknowns import Unknown, listing
 from runtime import manifestfiles, userfiles
 from runtime.locations import FieldPath, Location
 from runtime.manifestfiles import Document
 from runtime.userfiles import UserFileError
 
-KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-KUSTOMIZE_SECONDS: Final = 120
+__all__ = ["KUSTOMIZATIONS", "build", "check_standalone", "file_in", "inputs", "is_component", "render"]
+
+KUSTOMIZE_SECONDS: Final = tools.SECONDS
 # kubectl comes first: it applies with its built-in kustomize, and another version may build other objects.
 _COMMANDS: Final = (("kubectl", "kustomize"), ("kustomize", "build"))
-_FOLDER_FIELDS: Final = ("resources", "bases", "components", "generators", "transformers", "validators")
 _ORIGIN: Final = "config.kubernetes.io/origin"
 
 
-def file_in(folder: Path) -> Path | None:
-    """Return the kustomization file of a folder, if it has one."""
-    return next(filter(Path.is_file, (folder / name for name in KUSTOMIZATIONS)), None)
-
-
 def is_component(kustomization: Path) -> bool:
-    return _load(kustomization).get("kind") == "Component"
-
-
-def inputs(kustomization: Path) -> set[Path]:
-    """Return the resolved paths of the files that a kustomization uses, directly or through others."""
-    found: set[Path] = set()
-    pending = [kustomization]
-    while pending:
-        file = pending.pop()
-        for path in _references(file.parent, _load(file)):
-            if path.resolve() not in found and path.name in KUSTOMIZATIONS:
-                pending.append(path)
-            found.add(path.resolve())
-    return found - {kustomization.resolve()}
+    return kustomizations.load_or_empty(kustomization).get("kind") == "Component"
 
 
 def check_standalone(file: Path) -> None:
     """Raise CommandError if a kustomization in the file's folder, or the folder above, uses it as a patch."""
-    for kustomization in filter(None, map(file_in, file.resolve().parents[:2])):
-        folder = kustomization.parent
-        patches = [value for field, value in _load(kustomization).items() if field.startswith("patches")]
-        if any(map(file.samefile, _references(folder, patches))):
+    for kustomization in filter(None, map(file_in, real(file).parents[:2])):
+        folder, content = kustomization.parent, kustomizations.load_or_empty(kustomization)
+        patches = {field: value for field, value in content.items() if str(field).startswith("patches")}
+        if any(map(file.samefile, kustomizations.existing(folder, patches))):
             raise CommandError(f"{file} is only a patch in {kustomization}: name the folder {folder}")
 
 
-def _load(kustomization: Path) -> Document:
-    documents = userfiles.documents(userfiles.read(kustomization), str(kustomization))
-    return documents[0] if documents and isinstance(documents[0], dict) else {}
-
-
-def _references(folder: Path, value: Any, field: str = "") -> Iterator[Path]:
-    """Yield the existing files that a kustomization names; for a folder, its kustomization file."""
-    if isinstance(value, dict):
-        for name, each in value.items():
-            yield from _references(folder, each, name)
-    elif isinstance(value, list):
-        for each in value:
-            yield from _references(folder, each, field)
-    elif isinstance(value, str):
-        path = folder / (value.rpartition("=")[2] if field == "files" else value)
-        if os.path.isfile(path):
-            yield path
-        elif field in _FOLDER_FIELDS and os.path.isdir(path) and (file := file_in(path)):
-            yield file
-
-
 def build(kustomization: Path, notes: list[str], subfolder: str = "") -> list[tuple[Source, Document]]:
-    """Return the objects that a kustomization builds. Raises CommandError or UserFileError."""
-    folder = kustomization.parent
-    command = next((each for each in _COMMANDS if shutil.which(each[0])), None)
-    if command is None:
-        raise CommandError(f"{folder} is a kustomization: put kustomize or kubectl into PATH to build it")
-    if command[0] != "kubectl":
-        notes.append("kubectl is not in PATH, so kustomize was used: `kubectl apply -k` may differ from it")
-    origins = _Origins(kustomization, command)
-    return [
-        (Source(str(folder), partial(origins.locate, each), subfolder), each)
-        for each in _run(command, folder)
-    ]
+    """Return the objects that a kustomization builds. Raises CommandError unless all of it was built."""
+    checkout = Checkout(kustomization.parent)
+    output = render(checkout, checkout.folder)
+    if output.unknowns:
+        raise CommandError(listing(output.unknowns))
+    notes += checkout.notes
+    return [(Source(source, source.locate, subfolder), each) for source, each in output.manifests]
 
 
-def _run(command: tuple[str, str], folder: Path) -> list[Document]:
-    failure = f"`{' '.join(command)} {folder}` failed"
-    remedy = f"correct {file_in(folder)}, or build it yourself and name the output (- for stdin)"
-    try:
-        done = subprocess.run(
-            [*command, folder.resolve()],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=KUSTOMIZE_SECONDS,
-        )
-    except subprocess.TimeoutExpired:
-        raise CommandError(f"{failure} to finish in {KUSTOMIZE_SECONDS} s: {remedy}") from None
-    if done.returncode:
-        raise CommandError(f"{failure}: {done.stderr.decode(errors='replace').strip()}; {remedy}")
-    return manifestfiles.parse(userfiles.decode(done.stdout, str(folder)), str(folder))
+def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> Output:
+    """Build a folder. ``edits`` are a deployer's changes, see `Stage`; it may use files of other folders."""
+    shown, file = checkout.shown(folder), file_in(folder)
+    output = Output(files={real(file)} if file else set())
+    command: tuple[str, ...] = next((each for each in _COMMANDS if shutil.which(each[0])), ())
+    failure, invalid = f"{shown} is a kustomization: put kustomize or kubectl into PATH to build it", False
+    options = () if edits is None else ("--load-restrictor=LoadRestrictionsNone",)
+    for checked in (False, True):  # parsing every file takes time, so it is done only after a failure
+        stage = None
+        try:
+            stage = Stage(checkout, folder, edits or {}, checked)
+            output.files |= stage.output.files
+            if not command:
+                break
+            built = _run(checkout, (*command, *options), stage)
+        except (ToolError, UserFileError, OSError) as error:
+            remedy = f"correct {checkout.shown(file or folder)}, or build it yourself and name the output"
+            failure = f"`{' '.join(command or _COMMANDS[0])} {shown}` failed: {error}; {remedy} (- for stdin)"
+            invalid = getattr(error, "invalid", stage is None) and (stage is None or stage.is_complete)
+            continue
+        if command[0] != "kubectl":
+            checkout.notes.add(
+                "kubectl is not in PATH, so kustomize was used: `kubectl apply -k` may differ from it"
+            )
+        origins = _Origins(checkout, (*command, *options), stage)
+        output.manifests = [(Source(shown, partial(origins.locate, each)), each) for each in built]
+        return output.add(stage.output)
+    output.files |= set(filter(checkout.contains, inputs(file))) if file else set()
+    digest = digests.of_paths(checkout, output.files, digests.of_values(edits))
+    output.unknowns = [each for each in stage.output.unknowns if each.invalid] if stage else []
+    output.unknowns.append(Unknown(checkout.subject(file or folder), failure, digest=digest, invalid=invalid))
+    return output
+
+
+def _run(checkout: Checkout, command: tuple[str, ...], stage: Stage, **more: Any) -> list[Document]:
+    with tempfile.TemporaryDirectory() as name:
+        scratch = real(name)
+        try:
+            text = tools.run([*command, stage.write(scratch, **more)], scratch)
+        except ToolError as error:
+            message = str(error).replace(f"{scratch}{checkout.root}", checkout.shown(checkout.root))
+            raise ToolError(message.replace(str(scratch), ""), error.invalid) from None
+    return manifestfiles.parse(text, checkout.shown(stage.folder))
 
 
 class _Origins:
     """Finds the files that define a kustomization's objects. The first lookup costs a second build."""
 
-    def __init__(self, kustomization: Path, command: tuple[str, str]) -> None:
-        self._kustomization = kustomization
+    def __init__(self, checkout: Checkout, command: tuple[str, ...], stage: Stage) -> None:
+        self._checkout = checkout
         self._command = command
+        self._stage = stage
         self._parsed: dict[str, list[tuple[Source, Document]]] = {}
 
     def locate(self, built: Document, path: FieldPath) -> Location:
@@ -130,7 +119,7 @@ class _Origins:
             if (written := _identity(document))[:2] == (api_version, kind) and written[3] in name
         ]
         if not candidates:
-            return Location(str(self._kustomization), 1)
+            return Location(self._checkout.shown(self._stage.top), 1)
         _, source, document = max(candidates, key=lambda each: each[0])
         return source.locate(list(_written_path(document, built, path)))
 
@@ -143,23 +132,14 @@ class _Origins:
 
     @cached_property
     def _files(self) -> dict[tuple[str, ...], str]:
-        """The local file of each object, from a temporary overlay that asks kustomize to annotate it."""
+        """The file of each object, from a build that asks kustomize to annotate it."""
         found = {}
-        shorten = os.path.normpath if self._kustomization.is_absolute() else os.path.relpath
-        with (
-            suppress(CommandError, UserFileError, OSError, ValueError),
-            tempfile.TemporaryDirectory() as name,
-        ):
-            overlay = Path(name).resolve()
-            base = os.path.relpath(self._kustomization.parent.resolve(), overlay)
-            field = "components" if is_component(self._kustomization) else "resources"
-            content = {field: [base], "buildMetadata": ["originAnnotations"]}
-            (overlay / KUSTOMIZATIONS[0]).write_text(json.dumps(content))
-            for each in _run(self._command, overlay):
-                annotations = each.get("metadata", {}).get("annotations") or {}
-                match userfiles.document(annotations.get(_ORIGIN, ""), _ORIGIN):
-                    case {"path": str(path), **others} if "repo" not in others:
-                        found[_identity(each)] = shorten(overlay / path)
+        with suppress(ToolError, UserFileError, OSError):
+            for each in _run(self._checkout, self._command, self._stage, buildMetadata=["originAnnotations"]):
+                match userfiles.document(mapping(each, "metadata", "annotations").get(_ORIGIN, ""), _ORIGIN):
+                    case {"path": str(path)}:
+                        file = Path(os.path.normpath(self._stage.folder / path))
+                        found[_identity(each)] = self._checkout.shown(file)
         return found
 
 

@@ -13,16 +13,20 @@ from runtime.manifestfiles import Document
 class Source(str):
     """The name of an object's file or kustomization, with a function that finds the object's fields.
 
-    ``subfolder`` is the relative path of a kustomization that was found below the folder that the user named.
+    ``subfolder`` names the kustomization, chart or entry point below the folder that the user named. Objects
+    with different values may be alternatives. ``deployer`` is the Flux or Argo CD object that deploys it.
     """
 
-    __slots__ = ("locate", "subfolder")
+    __slots__ = ("deployer", "locate", "subfolder")
     locate: Callable[[FieldPath], Location]
     subfolder: str
+    deployer: str
 
-    def __new__(cls, name: str, locate: Callable[[FieldPath], Location], subfolder: str = "") -> Source:
+    def __new__(
+        cls, name: str, locate: Callable[[FieldPath], Location], subfolder: str = "", deployer: str = ""
+    ) -> Source:
         source = super().__new__(cls, name)
-        source.locate, source.subfolder = locate, subfolder
+        source.locate, source.subfolder, source.deployer = locate, subfolder, deployer
         return source
 
 
@@ -36,11 +40,11 @@ def parse(text: str, file: str) -> list[tuple[Source, Document]]:
     return objects(userfiles.documents(text, file, separated=True), Locator(file, text))
 
 
-def objects(documents: Iterable[object], locator: Locator) -> list[tuple[Source, Document]]:
+def objects(documents: Iterable[object], locator: Locator, first: int = 0) -> list[tuple[Source, Document]]:
     """Return the objects of a file's parsed documents. Raises UserFileError."""
     return [
         (Source(locator.file, partial(_locate, locator, number, prefix)), each)
-        for number, document in enumerate(documents)
+        for number, document in enumerate(documents, first)
         for prefix, each in manifestfiles.with_paths(document, partial(locator.locate, document=number))
     ]
 

@@ -219,11 +219,11 @@ def test_skipped_input_and_policies_without_pods_are_reported(what_if: WhatIf) -
     files = {
         "a.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: tcp}, data: {9000: db}}",
         "b.yaml": policy("idle", "podSelector: {matchLabels: {app: none}}"),
-        "c.yaml.tmpl": DENY,
+        "c.yaml.orig": DENY,
         "values.yaml": "replicas: 3",
     }
     assert json.loads(what_if(files)[1])["notes"] == [
-        "skipped repo/c.yaml.tmpl: its name does not end in .yaml, .yml, .json",
+        "skipped repo/c.yaml.orig: its name does not end in .yaml, .yml, .json",
         "skipped repo/values.yaml: it holds no Kubernetes object",
         "skipped objects of kinds that are not analyzed: 1 ConfigMap",
         "NetworkPolicy idle selects no Pod in Namespace shop",

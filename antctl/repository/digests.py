@@ -1,0 +1,141 @@
+"""Summarize the files behind an unknown, so that what-if can tell whether it has changed."""
+
+from __future__ import annotations
+
+import glob
+import json
+import os
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, Final
+
+from antctl.repository import kustomizations
+from antctl.repository.checkout import Checkout, is_specific, real
+from antctl.repository.unknowns import essence, fingerprint
+from runtime import manifestfiles, userfiles
+from runtime.userfiles import UserFileError
+
+_PROSE: Final = re.compile(r"(README|LICENSE|CHANGELOG)(\.\w+)?|NOTES\.txt|.*\.md")
+_DEPLOYER: Final = re.compile(r"toolkit\.fluxcd\.io/|kind\W+Application")
+# These also work on text that does not parse.
+_DEPLOYED_PATH: Final = re.compile(
+    r"""(?:\b(?:path|chart)"?: *["']?|\$\w+/)((?:\{\{.*?\}\}|<<.*?>>|\$\{.*?\}|[\w./*-])+)"""
+)
+_PLACEHOLDER: Final = re.compile(r"(\{\{.*?\}\}|<<.*?>>|\$\{.*?\})+")
+_RELATIVE_PATH: Final = re.compile(r"""(?:["'\s\[]|file://)(\.\.?/[\w./-]+|[\w./-]+(?=["']))""")
+_VALUES_FROM: Final = re.compile(r"substituteFrom|valuesFrom")
+_SCHEDULING: Final = frozenset({"interval", "retryInterval", "timeout"})
+
+
+def of_paths(checkout: Checkout, paths: Iterable[Path], *more: object) -> str:
+    """Return a digest of files and folders, of all that they refer to, and of ``more``."""
+    found: dict[Path, object] = {}
+    pending = list(paths)
+    needs_values = False
+    while pending:
+        if (path := Path(os.path.normpath(pending.pop()))) in found or _PROSE.fullmatch(path.name):
+            continue
+        found[path] = None
+        if not checkout.contains(path):
+            found[path] = os.path.islink(path) and os.readlink(path)
+        elif os.path.isdir(path):
+            pending += (each for each in checkout.walk(path) if not checkout.excludes(each))
+        else:
+            text, found[path] = _content(path)
+            pending += _referred(checkout, path, text)
+            needs_values = needs_values or bool(_VALUES_FROM.search(text))
+    if needs_values:
+        found |= _value_files(checkout)
+    return fingerprint([{checkout.subject(path): each for path, each in found.items() if each}, *more])
+
+
+def of_files(checkout: Checkout, files: Iterable[Path], *more: object) -> str:
+    """Return a digest of exactly these files, and of ``more``."""
+    return fingerprint([{checkout.subject(each): _content(each)[1] for each in files}, *more])
+
+
+def of_objects(checkout: Checkout, documents: list[Any]) -> str:
+    """Return a digest of objects, and of the paths that they may deploy."""
+    texts = (json.dumps(each, default=str) for each in documents)
+    paths = [path for text in texts if _DEPLOYER.search(text) for path in deployed_paths(checkout, text)]
+    return of_paths(checkout, paths, _summary(documents))
+
+
+def of_values(value: Any) -> str:
+    """Return a digest of parsed YAML, apart from images and the sizes of containers."""
+    return fingerprint(essence({"value": value}))
+
+
+def deployed_paths(checkout: Checkout, text: str) -> Iterator[Path]:
+    """Yield what the text of Flux or Argo CD objects may deploy from this repository."""
+    for written in _DEPLOYED_PATH.findall(text):
+        if is_specific(pattern := _PLACEHOLDER.sub("*", written).strip("/")):
+            for name in glob.glob(pattern, root_dir=checkout.root, recursive=True):
+                if path := checkout.resolve(name):
+                    yield path
+
+
+def _content(file: Path) -> tuple[str, object]:
+    """Return a file's text, and a value that ignores its comments and images if it is plain YAML."""
+    try:
+        raw = file.read_bytes() if file.is_file() else b""
+    except OSError as error:
+        return "", error.strerror
+    text = raw.decode(errors="replace")
+    if file.suffix.lower() in manifestfiles.ENDINGS and not ("{{" in text and "templates" in file.parts[-4:]):
+        with suppress(UserFileError):
+            return text, _summary(userfiles.documents(text, "", separated=True))
+    return text, sha256(raw).hexdigest()
+
+
+def _summary(documents: list[Any]) -> object:
+    versions = [each["spec"].get("ref") for each in documents if _is_flux(each)]  # their tags are no images
+    return [of_values(list(map(_without_scheduling, documents))), versions]
+
+
+def _is_flux(document: Any) -> bool:
+    match document:
+        case {"apiVersion": str(api_version), "spec": dict()}:
+            return ".fluxcd.io/" in api_version
+    return False
+
+
+def _without_scheduling(document: Any) -> Any:
+    if not _is_flux(document):
+        return document
+    return document | {
+        "spec": {name: each for name, each in document["spec"].items() if name not in _SCHEDULING}
+    }
+
+
+def _referred(checkout: Checkout, file: Path, text: str) -> Iterator[Path]:
+    if file.name in kustomizations.KUSTOMIZATIONS:
+        content = kustomizations.load_or_empty(file)
+        yield from kustomizations.existing(file.parent, content)
+        if not content or content.keys() & {"helmCharts", *kustomizations.PLUGINS}:
+            yield file.parent
+    if _DEPLOYER.search(text):
+        yield from deployed_paths(checkout, text)
+    if file.suffix not in manifestfiles.ENDINGS or "../" in text or file.name.startswith("helmfile"):
+        for name in _RELATIVE_PATH.findall(text):  # imports, values files, local charts and modules
+            path = real(file.parent / name)
+            if not file.is_relative_to(path) and path.is_relative_to(checkout.root) and os.path.exists(path):
+                yield path
+
+
+def _value_files(checkout: Checkout) -> dict[Path, object]:
+    """Return the content of the files from which a hidden Flux object may take variables or values."""
+    found = {}
+    for file in checkout.walk(checkout.root):
+        if (
+            file.suffix in (".yaml", ".yml", ".env")
+            and checkout.contains(file)
+            and not checkout.excludes(file)
+        ):
+            text, content = _content(file)
+            if file.suffix == ".env" or re.search(r"^(data|stringData|\w+Generator):", text, re.MULTILINE):
+                found[file] = content
+    return found

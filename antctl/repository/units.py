@@ -1,0 +1,107 @@
+"""Split a folder into the units that can be applied alone: kustomizations, charts and other files."""
+
+from __future__ import annotations
+
+import os
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from antctl.repository import files, helm, kustomizations, kustomize, tools
+from antctl.repository.checkout import Checkout, real
+from antctl.repository.kustomizations import KUSTOMIZATIONS
+from antctl.repository.outputs import Output
+from antctl.repository.unknowns import Unknown
+from runtime import manifestfiles
+
+Skipped = defaultdict[str, list[Path]]  # by reason
+
+
+class Unit(NamedTuple):
+    """``file`` is a manifest or, if the unit ``is_built``, its kustomization or Chart.yaml."""
+
+    file: Path
+    output: Output
+    is_built: bool = False
+
+
+def of_folder(checkout: Checkout, skipped: Skipped) -> list[Unit]:
+    """Read and build a folder. Below a kustomization or chart, only that decides which files count."""
+    units: list[Unit] = []
+    found = list(_walk(checkout, checkout.folder, units))
+    roots = {file.parent: file for file in found if file.name == helm.CHART}
+    roots |= {file.parent: file for file in found if file.name in KUSTOMIZATIONS}
+    applied = [roots[checkout.folder]] if checkout.folder in roots else _applied(roots)
+    outputs = tools.in_parallel(lambda file: _build(checkout, file), applied)
+    units += (Unit(file, output, True) for file, output in zip(applied, outputs, strict=True))
+    used = {file for output in outputs for file in output.files}
+    for file in found:
+        if used and real(file) in used:
+            continue
+        if roots and not roots.keys().isdisjoint(file.parents):
+            if any(roots[each].name != helm.CHART for each in file.parents if each in roots):
+                skipped["no kustomization lists it"].append(file)
+        elif unit := _read(checkout, file, skipped):
+            units.append(unit)
+    return units
+
+
+def _walk(checkout: Checkout, folder: Path, unreadable: list[Unit]) -> Iterator[Path]:
+    """Yield the files and links of a folder, then those of its subfolders."""
+    try:
+        entries = sorted(os.scandir(folder), key=lambda each: (each.is_dir(follow_symlinks=False), each.name))
+    except OSError as error:
+        text = f"{checkout.shown(folder)} cannot be read: {error.strerror}"
+        unreadable.append(
+            Unit(folder, Output(unknowns=[Unknown(checkout.subject(folder), text, invalid=True)]))
+        )
+        return
+    for entry in entries:
+        if entry.name == ".git" or checkout.excludes(path := folder / entry.name):
+            continue
+        if entry.is_dir(follow_symlinks=False):
+            yield from _walk(checkout, path, unreadable)
+        elif not entry.name.startswith("."):  # left by editors and macOS
+            yield path
+
+
+def _applied(roots: dict[Path, Path]) -> list[Path]:
+    """Return the outermost kustomizations and charts that are not bases, components or libraries."""
+    outermost = [file for folder, file in roots.items() if roots.keys().isdisjoint(folder.parents)]
+    inputs = {real(file): kustomizations.inputs(file) for file in outermost if file.name != helm.CHART}
+    # Kustomizations that list each other are built, so that kustomize reports the cycle.
+    bases = {path for file, paths in inputs.items() for path in paths if file not in inputs.get(path, ())}
+    return [
+        file
+        for file in outermost
+        if real(file) not in bases
+        and not kustomize.is_component(file)
+        and kustomizations.load_or_empty(file).get("type") != "library"
+    ]
+
+
+def _build(checkout: Checkout, file: Path) -> Output:
+    if file.name == helm.CHART:
+        return helm.render(checkout, file.parent, helm.Release())
+    return kustomize.render(checkout, file.parent)
+
+
+def _read(checkout: Checkout, file: Path, skipped: Skipped) -> Unit | None:
+    is_manifest = file.suffix.lower() in manifestfiles.ENDINGS
+    if file.is_symlink() and (is_manifest or file.is_dir()):
+        if not real(file).is_relative_to(checkout.root):
+            return Unit(file, Output(unknowns=[files.outside(checkout, file)]))
+        if file.is_dir() and not real(file).is_relative_to(checkout.folder):
+            return Unit(file, Output(unknowns=[files.unrendered(checkout, file, "a link to a folder")]))
+    if file.is_dir():
+        skipped["it is a link to a folder"].append(file)
+    elif (not file.is_symlink() or checkout.contains(file)) and (language := files.language(file)):
+        return Unit(file, Output(unknowns=[files.unrendered(checkout, file, language)], files={file}))
+    elif not is_manifest:
+        skipped[f"its name does not end in {', '.join(manifestfiles.ENDINGS)}"].append(file)
+    elif (output := files.read(checkout, file)).manifests or output.unknowns:
+        return Unit(file, output)
+    else:
+        skipped["it holds no Kubernetes object"].append(file)
+    return None
