@@ -37,8 +37,8 @@ _HALF = re.compile(r"\\u[dD][89a-fA-F]")  # an escaped UTF-16 surrogate
 class UserFileError(Exception):
     """A file is unusable. The message is one line, starts with its name and has no final period."""
 
-    def __init__(self, message: str = "") -> None:
-        super().__init__(message.replace("\n", "\\n"))
+    def __str__(self) -> str:
+        return super().__str__().replace("\n", "\\n")
 
 
 def read(path: str | Path, limit: int = SETTINGS) -> str:

@@ -118,11 +118,8 @@ def run(
     from antctl.whatif import printing
     from antctl.whatif.preview import Request, evaluate
 
-    settings = reading.settings(**options)
-    found, notes, doubts = evaluate(
-        session,
-        Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune, settings),
-    )
+    request = Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune)
+    found, notes, doubts = evaluate(session, request, reading.settings(**options))
     reading.print_notes(notes if output == "table" else ())
     reading.finish("", True, doubts)
     document = printing.changes_document(found.changes, found.pods, notes) | unknowns.document(doubts)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
-from difflib import get_close_matches
 from functools import cached_property
 from ipaddress import ip_address
 from typing import Final, NamedTuple
@@ -14,11 +13,13 @@ import msgspec
 
 from antctl.connections import ends, targetport
 from antctl.errors import CommandError
+from antctl.output.text import inline
 from antctl.repository.kinds import PODS, WORDS
 from antctl.repository.manifests import WORKLOADS
 from antctl.repository.state import Key, State
 from apis.addresses import to_bytes
 from apis.kubernetes.services import Service
+from computation.lint.spelling import closest
 from computation.nonpod_members import node_addresses
 from computation.pods import ENDED
 from computation.reachability.ends import Address
@@ -90,7 +91,7 @@ class Resolver:
         elif argument.may_be_domain:
             return Resolved(word, [Member(port=ends.port_number(word, port), fqdn=word.lower().rstrip("."))])
         else:
-            raise CommandError(self._not_found(argument))
+            raise CommandError(inline(self._not_found(argument)))
         title = f"{kind} {name}"
         if kind == "Service":
             return self._backends(title, keys[0], port, protocol)
@@ -213,9 +214,8 @@ class Resolver:
         known.update(f"{argument.namespace}/{each}" for each in self._names_in(argument.namespace))
         known.discard(name)
         similar = sorted(each for each in known if each.endswith(f"/{argument.name}"))
-        hint = "".join(
-            f" (did you mean {each}?)" for each in similar[:1] or get_close_matches(name, known, 1, 0.8)
-        )
+        near = similar[0] if similar else closest(name, known)
+        hint = f" (did you mean {near}?)" if near else ""
         remedy = (
             "correct the name" if self._state.session else "correct the name, or add its manifest with --from"
         )

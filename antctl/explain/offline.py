@@ -153,7 +153,7 @@ class _Explainer:
         if not spec.host_network and (place := local.pod(self._graph, namespace, name)):
             if (NAMESPACES, "", namespace) not in self._state.objects:
                 place = place.with_end(self._with_any_namespace_labels(place.side.end, namespace, name))
-            return place.with_end(place.side.end._replace(ranges=self._state.settings.pod_ranges))
+            return place
         self.notes.append(f"Pod {namespace}/{name} uses the network of its Node: policies see the Node")
         return self._node(spec.node_name or f"of {namespace}/{name}")
 
@@ -181,7 +181,12 @@ class _Explainer:
         return Place(f"Node {name}", {"node": name}, found, "Node", endpoint)
 
     def _path(self, source: Place, target: Place, traffic: Traffic, service: Service | None) -> Path:
-        source, target = _in_one_family(source, target)
+        source, target = (
+            each.with_end(each.side.end.within(self._state.settings.pod_ranges))
+            if each.kind == "Pod"
+            else each
+            for each in _in_one_family(source, target)
+        )
         steps = []
         masqueraded = source.kind == "Pod" and target.kind != "Pod"
         if service and service.spec.cluster_ip == "None":

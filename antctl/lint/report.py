@@ -6,13 +6,12 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
-from antctl.repository import merge
+from antctl.repository import merge, references
 from antctl.repository.kinds import BY_SOURCE_TYPE, NAMESPACES, PODS
 from antctl.repository.state import Key, State
-from antctl.repository.unknowns import Hides
+from antctl.repository.unknowns import Hides, listing
 from apis.antrea.groups import Group
-from apis.antrea.policies import AntreaPolicy
-from apis.antrea.tiers import Tier, tier_name
+from apis.antrea.tiers import Tier
 from apis.kubernetes.core import Pod, Service
 from computation.lint.checks import lint
 from computation.lint.context import Context, KnownService
@@ -21,7 +20,7 @@ from computation.lint.selectors import uses_namespace_labels
 from computation.lint.spelling import closest
 from computation.reachability.peers import listed
 from computation.reachability.sets import TooComplex
-from computation.reachability.snapshot import ObjectKey, Snapshot, key_of
+from computation.reachability.snapshot import ObjectKey, key_of
 from runtime.locations import Location
 
 ANNOTATION: Final = "policy.antrea.io/lint-ignore"
@@ -60,7 +59,8 @@ def report(state: State, namespace: str = "") -> Report:
         raise CommandError(f"Namespace {namespace} does not exist: correct -n")
     snapshot = state.snapshot()
     keys = {key_of(value): key for key, value in state.objects.items()}
-    _check_tiers(state, snapshot, keys)
+    if tiers := list(references.unresolved(state, snapshot, (Tier,))):  # the order of rules is not known
+        raise CommandError(listing(tiers))
     try:
         found = lint(snapshot, _context(state, keys))
     except TooComplex as error:
@@ -120,16 +120,6 @@ def _context(state: State, keys: dict[ObjectKey, Key]) -> Context:
                 manifests[key] = merge.last_applied(stored)
     unread = frozenset(each.namespace for each in state.unknowns if each.hides is Hides.ANYTHING)
     return Context(services, state.settings.service_ranges, manifests, unread)
-
-
-def _check_tiers(state: State, snapshot: Snapshot, keys: dict[ObjectKey, Key]) -> None:
-    for key, value in snapshot.objects.items():
-        if key[0] is AntreaPolicy and (Tier, "", tier_name(value.spec.tier)) not in snapshot.objects:
-            where = state.location(keys[key], ("spec", "tier"))
-            raise CommandError(
-                f"{f'{where}: ' if where else ''}{_title(state, keys[key])} is in the unknown Tier "
-                f"{value.spec.tier}, so the order of rules is not known: correct spec.tier, or add the Tier"
-            )
 
 
 def _ignored(state: State, key: Key) -> list[str]:

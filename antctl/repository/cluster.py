@@ -10,6 +10,7 @@ from antctl.api.session import Session, refusal
 from antctl.errors import CommandError
 from antctl.output import decode
 from antctl.repository import merge
+from antctl.repository.deployers import deciding
 from antctl.repository.kinds import KINDS, Kind
 from antctl.repository.manifests import Entry
 from antctl.repository.unknowns import InputError, essence
@@ -108,9 +109,14 @@ def is_applied(session: Session, manifest: Document, namespace: str, *, replacin
             if answer.status != 200:
                 return False
             stored = decode(answer.body)
-            written = manifest if replacing else merge.merged(merge.last_applied(stored), manifest, stored)
-            return essence(merge.with_defaults(written)) == essence(merge.with_defaults(stored))
+            forms = stored, deciding(stored)  # a manifest of Flux or Argo CD has been reduced to the latter
+            return any(_stays(manifest, each, merge.last_applied(stored), replacing) for each in forms)
     return False
+
+
+def _stays(manifest: Document, stored: Document, previous: Document, replacing: bool) -> bool:
+    written = manifest if replacing else merge.merged(previous, manifest, stored)
+    return essence(merge.with_defaults(written)) == essence(merge.with_defaults(stored))
 
 
 def check_admission(session: Session, entry: Entry, document: Document, stored: Document | None) -> None:

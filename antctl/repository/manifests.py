@@ -155,6 +155,12 @@ def alternatives(first: Entry, second: Entry) -> Unknown | None:
     )
 
 
+def check_same_kustomization(first: Entry, second: Entry) -> None:
+    """Raise CommandError if two definitions of an object are `alternatives`."""
+    if found := alternatives(first, second):
+        raise CommandError(found.sentence)
+
+
 def _subfolder(entry: Entry) -> str:
     return entry.source.subfolder if isinstance(entry.source, Source) else ""
 

@@ -15,7 +15,15 @@ from antctl.verify.results import FAILED, PASSED, UNKNOWN, Result, describe
 from antctl.verify.selecting import UNNAMED, Catalog, Selection, address_of
 from computation.reachability import dimensions, evaluating
 from computation.reachability.dimensions import DESTINATION, SOURCE
-from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, Member
+from computation.reachability.members import (
+    ADDRESSES,
+    NODE,
+    OTHER_ADDRESSES,
+    POD,
+    REMOTE_POD,
+    Member,
+    in_words,
+)
 from computation.reachability.peermaps import PeerMap, indexes
 from computation.reachability.rules import EGRESS, INGRESS
 from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, TooComplex, union
@@ -113,7 +121,7 @@ class _Checker:
                 continue
             if not pair.broken:
                 continue
-            unseen = {each.namespace for each in pair[:2] if self._catalog.options.is_unseen(each)}
+            unseen = {each.namespace for each in pair[:2] if self._catalog.hints.is_unseen(each)}
             certain, remedy = (NONE, "") if unseen else self._certain(pair)
             if certain or result.status == PASSED:
                 example = describe(self._catalog, pair.source, pair.destination, certain or pair.broken)
@@ -179,21 +187,23 @@ class _Checker:
         """
         source, destination, covered, certain = pair
         by_name = not covered & UNNAMED
-        possible = covered
+        possible = covered.for_some(dimensions.is_label)
         if not by_name:  # an unknown address may also be outside the expectation's CIDR
-            possible = covered.for_some(address_of(SOURCE, DESTINATION))
+            possible = possible.for_some(address_of(SOURCE, DESTINATION))
             possible &= self._addresses(source, destination)
 
         def regardless_of(unknown: Callable[[Dimension], bool]) -> ConnectionSet:
             return certain - (possible - certain).for_some(unknown)
 
-        if not (certain := regardless_of(lambda each: each.rank == dimensions.TIE.rank)):
+        if not (certain := regardless_of(dimensions.is_tie)):
             return (
                 certain,
                 "rules with the same tier and priority disagree: give the policies different priorities",
             )
-        if not (certain := regardless_of(lambda each: each.rank == dimensions.LABEL.rank)):
-            names = " or ".join(dict.fromkeys(filter(None, (source.namespace, destination.namespace))))
+        if not (certain := regardless_of(dimensions.is_label)):
+            names = " or ".join(
+                sorted({source.namespace, destination.namespace}.intersection(self._catalog.unlabeled))
+            )
             return certain, f"the labels of Namespace {names} are not known: add its manifest with --from"
         if covered <= self._catalog.external_services:
             endpoint = address_of(DESTINATION)
@@ -203,9 +213,10 @@ class _Checker:
             if member != OTHER_ADDRESSES and not (certain := regardless_of(address_of(role))):
                 key = CIDR_KEYS.get(member.kind)
                 remedy = f"set or narrow {key} in this file" if key else "add its manifest, or except it"
-                return certain, f"the address of {member} is not known: {remedy}"
+                return certain, f"the address of {in_words(member, one=True)} is not known: {remedy}"
         if not (certain := regardless_of(lambda each: each == dimensions.PORT_NAME)):
-            return certain, f"the ports of {destination} are not known: name the port, or add a manifest"
+            name = in_words(destination, one=True)
+            return certain, f"the ports of {name} are not known: name the port, or add a manifest"
         if certain & UNNAMED or destination != OTHER_ADDRESSES:
             certain &= UNNAMED
         else:

@@ -14,7 +14,7 @@ from antctl.verify.selecting import UNNAMED, Catalog, address_of
 from computation.reachability import describing, dimensions, words
 from computation.reachability.dimensions import DESTINATION, SOURCE
 from computation.reachability.explaining import Direction
-from computation.reachability.members import OTHER_ADDRESSES, Member
+from computation.reachability.members import OTHER_ADDRESSES, Member, in_words
 from computation.reachability.rules import Net
 from computation.reachability.sets import ALL, ConnectionSet, Dimension
 from computation.reachability.snapshot import declared_ports
@@ -88,7 +88,11 @@ def describe(catalog: Catalog, source: Member, destination: Member, broken: Conn
         del directions[1]
     denying = [each for each in directions if not each[1].allowed]
     reasons = [
-        Reason(section, words.reason(found, str(member)), list(_references(catalog.state, section, found)))
+        Reason(
+            section,
+            words.reason(found, in_words(member, one=True)),
+            list(_references(catalog.state, section, found)),
+        )
         for section, found, member in denying or directions
         if member != OTHER_ADDRESSES
     ]

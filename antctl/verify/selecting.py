@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
+from functools import cache, partial
 from typing import Final
 
 from antctl.connections import ends, resolving
@@ -17,16 +18,28 @@ from apis.addresses import to_bytes
 from apis.wildcards import Wildcard
 from computation.pods import ENDED, pod_labels
 from computation.reachability import dimensions
-from computation.reachability.building import Options, build
+from computation.reachability.building import Hints, Options, build
 from computation.reachability.dimensions import SOURCE, in_networks, one_of, to_domain, traffic
 from computation.reachability.ends import Address
 from computation.reachability.labelmatching import label_condition
-from computation.reachability.members import ENTITY, NODE, OTHER_ADDRESSES, POD, REMOTE_POD, SERVICE, Member
+from computation.reachability.members import (
+    ENTITY,
+    NODE,
+    OTHER_ADDRESSES,
+    POD,
+    REMOTE_POD,
+    SERVICE,
+    Labels,
+    Member,
+    in_words,
+)
 from computation.reachability.peers import PeerSelector
 from computation.reachability.references import API_SERVICE
 from computation.reachability.rules import Net
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, union
+from computation.reachability.snapshot import NAME_LABEL
+from runtime.text import abbreviate
 
 Selection = dict[Member, ConnectionSet]
 _Parts = Iterator[tuple[Member, ConnectionSet]]
@@ -47,16 +60,19 @@ class Catalog:
         self._cidrs = {POD: list(ranges), **suite.cidrs} if ranges else suite.cidrs
         self._snapshot = state.snapshot()
         self.unknowns = [*state.unknowns, *references.unresolved(state, self._snapshot)]
-        self.options = _options(suite, self._cidrs)._replace(
+        self.hints = Hints(
             unseen=frozenset(each.namespace for each in self.unknowns if each.hides is Hides.PODS),
             open_labels=state.session is None,
         )
-        (self.model,) = build([self._snapshot], self.options)
+        (self.model,) = build([self._snapshot], _options(suite, self._cidrs), self.hints)
         self._on_hosts = [
             Member(POD, *key)
             for key, pod in self._snapshot.pods.items()
             if pod.spec.host_network and pod.status.phase not in ENDED
         ]
+        self.unlabeled = self._snapshot.undefined_namespaces
+        if names := abbreviate(self.unlabeled):
+            state.notes.append(f"Namespaces without a manifest may have any labels: {names}")
         self._by_object: dict[tuple[str, str, str], list[Member]] = defaultdict(list)
         self._machines = [each for each in self.model.class_of if each.kind in (NODE, ENTITY)]
         for member in self.model.class_of:
@@ -125,34 +141,41 @@ class Catalog:
         else:
             found = (
                 one_of(dimensions.PORT_NAME, [term.port])
-                if term.assumed or self.options.is_unseen(member)
+                if term.assumed or self.hints.is_unseen(member)
                 else NONE
             )
         return found & traffic(term.protocol)
 
     def _selected(self, selector: PeerSelector, term: Term, role: str, excepted: bool) -> _Parts:
-        namespaces = self._snapshot.namespaces
-        candidates = [
-            each
+        at_home = cache(partial(self._in_namespaces, selector, role))
+        candidates = {
+            each: condition
             for each in (*self.model.class_of, *self._on_hosts)
             if each.kind == selector.kind
             and selector.namespace in ("", each.namespace)
-            and selector.namespaces.matches(dict(each.namespace_labels) or namespaces.get(each.namespace))
-        ]
-        found = [each for each in candidates if selector.labels.matches(self._labels(each))]
-        if not term.assumed and not any(each.name or each.kind == REMOTE_POD for each in found):
+            and (condition := at_home(each.namespace, each.namespace_labels))
+        }
+        found = {each for each in candidates if selector.labels.matches(self._labels(each))}
+        known = (each for each in found if each.name or each.kind == REMOTE_POD)
+        if not term.assumed and not any(candidates[each] is ALL for each in known):
             raise CommandError(
                 f"{term.name} matches no known {selector.kind}: correct it, "
                 f"or write {ASSUMED}{term.name} for one that is created later"
             )
-        for each in found:
-            if each not in self.model.class_of:
-                yield from ((one, ALL) for one in self.node_of(each) or [each])
-            elif not self.options.is_unseen(each):
-                yield each, ALL
-        for each in filter(self.options.is_unseen, candidates):
-            if excepted or not term.assumed or each in found:
-                yield each, label_condition(selector.labels, {}, role)
+        for each, condition in candidates.items():
+            if self.hints.is_unseen(each) and (each in found or excepted or not term.assumed):
+                yield each, condition & label_condition(selector.labels, {}, role)
+            elif each in found:
+                members = [each] if each in self.model.class_of else self.node_of(each) or [each]
+                yield from ((one, condition) for one in members)
+
+    def _in_namespaces(self, selector: PeerSelector, role: str, name: str, labels: Labels) -> ConnectionSet:
+        """Return the condition under which a selector matches a Namespace."""
+        if self.hints.open_labels and not labels and name in self.unlabeled:
+            return label_condition(selector.namespaces, {NAME_LABEL: name}, f"{role} Namespace")
+        return (
+            ALL if selector.namespaces.matches(dict(labels) or self._snapshot.namespaces.get(name)) else NONE
+        )
 
     def _labels(self, member: Member) -> Mapping[str, str]:
         if not member.name or member.kind == REMOTE_POD:
@@ -260,7 +283,8 @@ class Catalog:
         found = [each for each in found if not target.ip or each.address in ("", target.ip)]
         if not found:
             raise CommandError(
-                f"policies do not know {term.name} as {member}: name another address or object"
+                f"policies do not know {term.name} as {in_words(member, one=True)}: "
+                "name another address or object"
             )
         return ((each, ALL) for each in found)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from difflib import get_close_matches
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,6 +12,7 @@ from antctl.repository.kinds import NAMESPACES, PODS, TIERS, Kind
 from antctl.repository.manifests import Entry
 from antctl.repository.state import Document, State
 from antctl.repository.unknowns import InputError, Unknown, invalid, refuse_invalid
+from computation.lint.spelling import closest
 from computation.pods import ENDED
 
 _IDLE: Final = "unchanged workloads without a running Pod are not compared"
@@ -31,9 +31,7 @@ def in_unknown_namespaces(state: State, entries: Sequence[Entry], offline: bool)
         known.update(str(one["metadata"].get("namespace")) for each in state.unknowns for one in each.inputs)
     for entry in entries:
         if (namespace := entry.identity[1]) and namespace not in known:
-            hint = "".join(
-                f" (did you mean {each}?)" for each in get_close_matches(namespace, known, 1, 0.75)
-            )
+            hint = f" (did you mean {near}?)" if (near := closest(namespace, known)) else ""
             yield invalid(
                 entry.document,
                 f"{entry.at('metadata', 'namespace')} is in the unknown Namespace {namespace}{hint}: "

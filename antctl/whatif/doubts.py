@@ -6,7 +6,7 @@ An unknown matters if the change touches it. One that stays the same matters onl
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, Final
 
 from antctl.api.session import Session
 from antctl.repository import cluster
@@ -14,10 +14,11 @@ from antctl.repository.kinds import TIERS, WORDS
 from antctl.repository.manifests import Entry
 from antctl.repository.state import Key, State
 from antctl.repository.unknowns import Hides, Unknown, subject_of
+from computation.reachability.members import OTHER_NAMESPACE
 from computation.whatif.report import Report
 from computation.whatif.services import Rerouted
 
-_SERVICES = WORDS["service"]
+_SERVICES: Final = WORDS["service"]
 
 
 def between_checkouts(
@@ -96,23 +97,18 @@ def for_team(then: State, services: Sequence[Rerouted]) -> Iterator[Unknown]:
         )
 
 
-def affecting(unchanged: Sequence[Unknown], namespaces: set[str], found: Report) -> list[Unknown]:
-    """Return the unchanged unknowns that matter if the objects of these Namespaces change.
+def affecting(unchanged: Sequence[Unknown], is_edited: bool, found: Report) -> list[Unknown]:
+    """Return the unchanged unknowns that matter.
 
-    Hidden Pods are compared through a stand-in, so they matter only if an entry has that stand-in.
+    Hidden policies may decide any edited connection. Hidden Pods are compared through a stand-in, so they
+    matter only if an entry has that stand-in.
     """
     names = {name for each in found.changes for name in (*each.sources, *each.destinations)}
-    affected = {name.removesuffix("/{}") for name in names if name.endswith("/{}")}
+    affected = {name.removesuffix("/{}") for name in names if name.endswith("/{}")} - {OTHER_NAMESPACE}
 
     def matters(unknown: Unknown) -> bool:
         if unknown.hides is Hides.PODS:
-            return unknown.namespace in affected if unknown.namespace else bool(affected - {"{}"})
-        nearby = not unknown.peer_namespace or unknown.peer_namespace in namespaces
-        return unknown.hides is Hides.ANYTHING and bool(namespaces) and nearby
+            return unknown.namespace in affected if unknown.namespace else bool(affected)
+        return unknown.hides is Hides.ANYTHING and is_edited
 
-    return list(
-        {
-            (each.subject, each.text.partition(": ")[2] or each.text): each
-            for each in filter(matters, unchanged)
-        }.values()
-    )
+    return list(filter(matters, unchanged))

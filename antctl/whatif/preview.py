@@ -15,7 +15,7 @@ from antctl.repository.unknowns import Hides, Unknown, listing
 from antctl.whatif import doubts, local, usage
 from antctl.whatif.apply import in_unknown_namespaces, prune
 from antctl.whatif.change import changed
-from computation.reachability.building import Options
+from computation.reachability.building import Hints
 from computation.reachability.dimensions import TRANSPORT
 from computation.reachability.sets import TooComplex
 from computation.reachability.snapshot import key_of
@@ -38,7 +38,6 @@ class Request(NamedTuple):
     replacing: bool
     pods_only: bool
     pruning: bool = False
-    settings: Settings = DEFAULTS
 
 
 class Outcome(NamedTuple):
@@ -54,7 +53,7 @@ def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
     return evaluate(session, request)[:2]
 
 
-def evaluate(session: Session, request: Request) -> Outcome:
+def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) -> Outcome:
     """Do the work of `preview`, and also return the unknowns that matter."""
     if request.pruning and not (request.origin and request.files):
         raise CommandError("--prune needs --from and -f: for an object in a cluster, use --delete")
@@ -62,14 +61,14 @@ def evaluate(session: Session, request: Request) -> Outcome:
     namespace = request.namespace or default_namespace(session, bool(request.origin))
     if not NAMESPACE.fullmatch(namespace):
         raise CommandError(f"{namespace!r} is not a valid Namespace name: correct -n")
-    entries, incoming = state.read_entries(request.files, namespace, request.settings, notes)
+    entries, incoming = state.read_entries(request.files, namespace, settings, notes)
     for entry in entries:
         if request.namespace and entry.identity[1] not in ("", namespace):
             raise CommandError(f"{entry} is in Namespace {entry.identity[1]}, not {namespace}: leave out -n")
     scope = ""
     try:
         now = (
-            state.of_manifests(request.origin, namespace, request.settings)
+            state.of_manifests(request.origin, namespace, settings)
             if request.origin
             else state.of_cluster(session)
         )
@@ -79,7 +78,7 @@ def evaluate(session: Session, request: Request) -> Outcome:
         now = local.of_namespace(session, scope)
     # The change is not to blame for the errors of the present state, and may repair them.
     present, now.unknowns, now.sources = now.unknowns, [], {}
-    now.inherited, now.drafts, now.settings = now.drafts, set(), request.settings
+    now.inherited, now.drafts, now.settings = now.drafts, set(), settings
     then = changed(
         now,
         (),
@@ -135,14 +134,15 @@ def _compare(now: State, then: State, services: Sequence[Rerouted]) -> tuple[Rep
     edited = doubts.edited(now, then)
     submitted = {key_of(then.objects[key]) for key in edited if key in then.sources and key in then.objects}
     unseen = frozenset(each.namespace for each in then.unknowns if each.hides is Hides.PODS)
-    options = Options(unseen=unseen, pod_ranges=then.settings.pod_ranges)
+    hints = Hints(unseen=unseen, pod_ranges=then.settings.pod_ranges)
     try:
-        found = report(before, after, submitted, options=options, services=services)
+        found = report(before, after, submitted, hints=hints, services=services)
     except TooComplex as error:
         raise CommandError(f"cannot compare the policies, because {error}: simplify or split them") from None
-    namespaces = {key[1] or key[2] for key in edited} | {old.key[0] for old, _ in services}
-    lacking = [*references.unresolved(then, after), *references.unresolved(now, before)] if namespaces else []
-    return found, doubts.affecting([*then.unknowns, *lacking], namespaces, found)
+    lacking = list(references.unresolved(then, after))
+    subjects = {each.subject for each in lacking}
+    lacking += (each for each in references.unresolved(now, before) if each.subject not in subjects)
+    return found, doubts.affecting([*then.unknowns, *lacking], bool(edited or services), found)
 
 
 def _keep_pods_only(found: Report) -> None:

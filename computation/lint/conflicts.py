@@ -10,7 +10,7 @@ from computation.lint.findings import SECTIONS, Check, Finding, effect, policy_k
 from computation.querying import Source
 from computation.reachability import describing
 from computation.reachability.dimensions import ADDRESSES
-from computation.reachability.members import OTHER_ADDRESSES
+from computation.reachability.members import OTHER_ADDRESSES, in_words
 from computation.reachability.model import Model
 from computation.reachability.peermaps import EMPTY, PeerMap, indexes
 from computation.reachability.rules import INGRESS, Rule, Rules
@@ -40,7 +40,7 @@ def _finding(model: Model, subject: int, rule: Rule, other: Rule, both: PeerMap)
     ends = (peer, subject) if rule.direction == INGRESS else (subject, peer)
     text = (
         f"{rule_text(rule, rule.policy)} and {rule_text(other, rule.policy)} have the same tier and "
-        f"priority, and both match {' → '.join(str(model.classes[each][0]) for each in ends)} "
+        f"priority, and both match {' → '.join(in_words(model.classes[each][0], one=True) for each in ends)} "
         f"on {describing.text(describing.example(shown[peer]))}: give the policies different priorities"
     )
     key, related = policy_key(rule.policy), (policy_key(other.policy),)

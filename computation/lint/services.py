@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from computation.lint import specs
 from computation.lint.context import KnownService
-from computation.lint.findings import SECTIONS, Check, Finding, policy_key, rule_text
+from computation.lint.findings import SECTIONS, Check, Finding, pod_keys, policy_key, rule_text
 from computation.lint.podports import PodPorts
 from computation.reachability import describing, dimensions, evaluating, words
 from computation.reachability.evaluating import Decision
@@ -74,7 +74,9 @@ class ServiceCheck:
             remark = f"; that may be intended, because {excuse}" if excuse else ""
             text = f"no client can use {route.protocol} port {route.port}{target}: {cause}{remark}: {remedy}"
             path = "spec", "ports", index, "targetPort" if target else "port"
-            yield Finding(Check.SERVICE_BLOCKED, service.key, path, text, is_note=bool(excuse))
+            yield Finding(
+                Check.SERVICE_BLOCKED, service.key, path, text, bool(excuse), tuple(pod_keys(members))
+            )
 
     def _diagnose(self, route: Route, backend: Member, own: int) -> _Diagnosis:
         model, subject = self._model, self._model.class_of[backend]

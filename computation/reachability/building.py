@@ -36,9 +36,6 @@ class Options(NamedTuple):
     besides the required ones, and so may Namespaces without a manifest. With ``ipv6``, Pods of manifests have
     IPv6 addresses even if no rule names any.
 
-    ``backends`` get stand-ins only if they match no known Pod. Each Namespace in ``unseen`` has further Pods;
-    "" means all. With ``open_labels``, these Pods and Namespaces without a manifest may have any labels.
-
     With ``namespace``, the snapshots hold only that Namespace. One Pod, one Node and one ExternalEntity, each
     with any labels and no policies, then stand for everything else.
     """
@@ -48,6 +45,15 @@ class Options(NamedTuple):
     ipv6: bool = False
     namespace: str = ""
     unknown_namespaces: bool = False  # whether a cluster may have more Namespaces, as manifests always may
+
+
+class Hints(NamedTuple):
+    """What is known about the Pods that manifests do not show.
+
+    ``backends`` get stand-ins only if they match no known Pod. Each Namespace in ``unseen`` has further Pods;
+    "" means all. With ``open_labels``, these Pods and Namespaces without a manifest may have any labels.
+    """
+
     backends: Sequence[PeerSelector] = ()
     unseen: frozenset[str] = frozenset()
     open_labels: bool = False
@@ -60,15 +66,16 @@ class Options(NamedTuple):
 
 
 DEFAULTS: Final = Options()
+NO_HINTS: Final = Hints()
 
 
-def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Model]:
+def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS, hints: Hints = NO_HINTS) -> list[Model]:
     """Return a model of each snapshot. Raises TooComplex."""
     namespaces = {name: labels for each in snapshots for name, labels in each.namespaces.items()}
     decoded: dict[bytes, list[Rule]] = {}
     inventories = [Inventory(each, namespaces, State(each.graph, decoded)) for each in snapshots]
     versions = frozenset[int]().union(*(each.ip_versions for each in snapshots))
-    stand_ins = _stand_ins(inventories, options, from_manifests=not versions)
+    stand_ins = _stand_ins(inventories, options, hints, from_manifests=not versions)
     remote_pods = sorted({member for each in inventories for member in each.remote_pods()})
     ends = [each.identify(remote_pods) for each in inventories]
     rules = [rule for each in inventories for rule in each.load_rules()]
@@ -84,9 +91,9 @@ def build(snapshots: Sequence[Snapshot], options: Options = DEFAULTS) -> list[Mo
         backends = inventory.unknown_backends(services, found.values())
         stand_ins.update(each for each in backends if options.namespace in ("", each.namespace))
     for inventory, found in zip(inventories, ends, strict=True):
-        found |= _matched_by_labels(inventory, found, stand_ins, services, unknown, options)
-        for member, end in found.items() if options.pod_ranges else ():
-            found[member] = end._replace(ranges=options.pod_ranges) if member.kind == POD else end
+        found |= _matched_by_labels(inventory, found, stand_ins, services, unknown, options, hints)
+        for member, end in found.items() if hints.pod_ranges else ():
+            found[member] = end.within(hints.pod_ranges) if member.kind == POD else end
     # What-if lists declared ports and peers outside the Namespace separately, so they divide classes too.
     tags = {
         member: tuple(declared_ports(pod) for each in snapshots if (pod := each.pods.get(member[1:3])))
@@ -119,9 +126,11 @@ def _names_ipv6(rule: Rule) -> bool:
     return len(anywhere) < 2 and any(block.cidr.version == 6 for block in rule.blocks)
 
 
-def _stand_ins(inventories: Sequence[Inventory], options: Options, from_manifests: bool) -> set[Member]:
-    more = [*options.stand_ins, *(PeerSelector(POD, EVERYTHING, each, EVERYTHING) for each in options.unseen)]
-    more += (each for each in options.backends if not all(one.has_pods(each) for one in inventories))
+def _stand_ins(
+    inventories: Sequence[Inventory], options: Options, hints: Hints, from_manifests: bool
+) -> set[Member]:
+    more = [*options.stand_ins, *(PeerSelector(POD, EVERYTHING, each, EVERYTHING) for each in hints.unseen)]
+    more += (each for each in hints.backends if not all(one.has_pods(each) for one in inventories))
 
     def needed() -> set[Member]:
         found = (each.stand_ins(more, options.namespace) for each in inventories)
@@ -147,6 +156,7 @@ def _matched_by_labels(
     services: set[Key],
     addresses: tuple[Address, ...],
     options: Options,
+    hints: Hints,
 ) -> dict[Member, End]:
     """Return the stand-ins and, with ``any_labels``, the Pods of Namespaces whose labels are not known."""
     namespaces = {
@@ -158,13 +168,13 @@ def _matched_by_labels(
     for member in stand_ins:
         foreign = bool(options.namespace) and member in _FOREIGN
         more = foreign or (options.any_labels and member != OTHER_PODS)
-        more |= options.open_labels and options.is_unseen(member)
+        more |= hints.open_labels and hints.is_unseen(member)
         end = End(addresses=addresses, inside=True, unknown_ports=member.kind != NODE)
         end = matcher.with_groups(
-            end, member, more, more or (options.open_labels and member.namespace in undefined)
+            end, member, more, more or (hints.open_labels and member.namespace in undefined)
         )
         found[member] = end._replace(targets=frozenset(), possible_targets=()) if foreign else end
-    open_namespaces = (options.any_labels or options.open_labels) and matcher.uses_namespace_labels
+    open_namespaces = (options.any_labels or hints.open_labels) and matcher.uses_namespace_labels
     for member, end in known.items() if open_namespaces else ():
         if member.is_known_pod and member.namespace in undefined:
             labels = tuple(pod_labels(inventory.snapshot.pods[member[1:3]]).items())

@@ -125,6 +125,10 @@ def with_request(conditions: Iterable[str]) -> ConnectionSet:
     return traffic("TCP") & union(REQUEST._replace(key=each).equal(1) for each in conditions)
 
 
+def is_label(dimension: Dimension) -> bool:
+    return dimension.rank == LABEL.rank
+
+
 def is_request(dimension: Dimension) -> bool:
     return dimension.rank == REQUEST.rank
 

@@ -27,6 +27,18 @@ class Address(NamedTuple):
         return IPv4Address(self.number) if self.version == 4 else IPv6Address(self.number)
 
 
+class BoundedAddress(Address):
+    """An unknown address in one of some ranges."""
+
+    ranges: tuple[Net, ...]
+
+    @classmethod
+    def within(cls, version: int, ranges: tuple[Net, ...]) -> BoundedAddress:
+        address = cls(version, 0)
+        address.ranges = ranges
+        return address
+
+
 UNKNOWN: Final = (Address(4, 0), Address(6, 0))
 
 
@@ -65,7 +77,13 @@ class End(NamedTuple):
     unknown_ports: bool = False  # whether any of its ports may have any name
     possible_targets: tuple[PossibleGroup, ...] = ()
     possible_groups: tuple[PossibleGroup, ...] = ()
-    ranges: tuple[Net, ...] = ()  # which contain its unknown addresses
+
+    def within(self, ranges: tuple[Net, ...]) -> End:
+        """Return the endpoint, with the knowledge that its unknown addresses are in some ranges."""
+        addresses = (
+            each if each.number else BoundedAddress.within(each.version, ranges) for each in self.addresses
+        )
+        return self._replace(addresses=tuple(addresses))
 
 
 class Traffic(NamedTuple):

@@ -37,7 +37,6 @@ class Direction(NamedTuple):
     """Explains a connection's egress or ingress verdict. ``allowed`` is None if the verdict is unknown.
 
     If no rule is ``decisive``, ``isolating`` has one rule of each Kubernetes policy that isolates the Pod.
-    ``tied`` has the matching rules of equal priority, if it matters which of them a Node applies.
     """
 
     allowed: bool | None
@@ -45,7 +44,22 @@ class Direction(NamedTuple):
     decisive: Rule | None
     isolating: tuple[Rule, ...]
     depends_on: str = "something that is not known: see the rules that may fit"  # where ``allowed`` is None
-    tied: tuple[Rule, ...] = ()
+
+    @property
+    def tied(self) -> tuple[Rule, ...]:
+        """The matching rules of equal priority, if it matters which of them a Node applies."""
+        return self.depends_on.rules if isinstance(self.depends_on, _Tie) else ()
+
+    def with_tied(self, rules: tuple[Rule, ...]) -> Direction:
+        tie = _Tie("which of several rules with equal priority the Node applies")
+        tie.rules = rules
+        return self._replace(depends_on=tie) if rules or self.tied else self
+
+
+class _Tie(str):
+    """A value of `Direction.depends_on` that keeps the tied rules."""
+
+    rules: tuple[Rule, ...]
 
 
 class Side(NamedTuple):
@@ -142,7 +156,7 @@ def evaluate(rules: Rules, traffic: Traffic, subject: End, other: End) -> Genera
             if work.done(DECODING):
                 yield
         if len(verdicts) > 1 and (tied := (yield from _tied(decided, budget))):
-            return Direction(None, tuple(looks), None, (), tied=tied)
+            return Direction(None, tuple(looks), None, ()).with_tied(tied)
     except TooComplex:
         return Direction(None, tuple(looks), None, (), _TOO_OPEN)
     verdict = verdicts.pop() if len(verdicts) == 1 else None

@@ -12,7 +12,7 @@ from typing import Final
 from apis.wildcards import Wildcard
 from computation.reachability import dimensions
 from computation.reachability.dimensions import DESTINATION, FAMILIES, PORT_NAME, SERVICE, SOURCE
-from computation.reachability.ends import End
+from computation.reachability.ends import BoundedAddress, End
 from computation.reachability.peermaps import EMPTY, PeerMap
 from computation.reachability.rules import EGRESS, INGRESS, Block, Net, Port, Rule
 from computation.reachability.sets import ALL, NONE, ConnectionSet, union
@@ -80,11 +80,13 @@ class Peers:
                 self._groups[name].append(index)
             for each in end.possible_groups:
                 self._possible_groups[each.name].append((each.condition(self._role), 1 << index))
-            for version, number in end.addresses:
+            for address in end.addresses:
+                version, number = address
                 if number and sum(each.version == version for each in end.addresses) == 1:
                     self._addresses.append((version, number, index))
                 else:
-                    self._unlocated[version, () if number else end.ranges] |= 1 << index
+                    ranges = address.ranges if isinstance(address, BoundedAddress) else ()
+                    self._unlocated[version, ranges] |= 1 << index
         self._addresses.sort()
         self._outside = _bits(index for index, end in enumerate(ends) if not (end.inside or end.name))
         self._inside = _bits(index for index, end in enumerate(ends) if end.inside and not end.name)

@@ -155,7 +155,7 @@ class Model:
         some = connections & some.for_some(dimensions.is_tie)
         ties = dimensions.ties(some)  # those that change the verdict, and not only its reason
         egress, ingress = (
-            found._replace(tied=tuple(each for each in found.tied if dimensions.tie_of(each) in ties))
+            found.with_tied(tuple(each for each in found.tied if dimensions.tie_of(each) in ties))
             for found in (egress, ingress)
         )
         return Witness(some, egress, ingress)
@@ -180,7 +180,7 @@ class Model:
         ties = dimensions.ties(found)
         rivals = (each.rule for each in looks if ties and dimensions.tie_of(each.rule) in ties)
         tied = tuple(each for each in rivals if self.match(subject, each)[peer] & found)
-        return found, Direction(bool(opening), looks, rule, isolating, tied=tied)
+        return found, Direction(bool(opening), looks, rule, isolating).with_tied(tied)
 
 
 def _is_enforced(rule: Rule, kind: str) -> bool:

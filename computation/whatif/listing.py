@@ -12,19 +12,19 @@ from computation.reachability.comparing import CLOSES, MAY_CLOSE, MAY_OPEN, OPEN
 from computation.reachability.describing import Part
 from computation.reachability.dimensions import (
     DESTINATION,
-    LABEL,
     PORT,
     PROTOCOL,
     PROTOCOLS,
     SOURCE,
     TRANSPORT,
+    is_label,
 )
 from computation.reachability.ends import Traffic
 from computation.reachability.matching import possible
 from computation.reachability.members import ADDRESSES, NODE, OTHER_ADDRESSES, POD, Member, in_words
 from computation.reachability.model import Model
 from computation.reachability.peermaps import indexes
-from computation.reachability.sets import ALL, ConnectionSet, Dimension, of_box
+from computation.reachability.sets import ALL, ConnectionSet, of_box
 from computation.reachability.snapshot import ANY_PORT, Snapshot, declared_ports
 from computation.whatif.changes import SCOPES, UNDECLARED_PORTS, Change, Describe, denial
 from computation.whatif.grouping import Effect, Group, groups, of_ports
@@ -212,10 +212,6 @@ def _split_outside(group: Group, outside: int) -> list[Group]:
 
 def _parts(connections: ConnectionSet, role: str) -> Iterator[Part]:
     """Split connections into parts. Unknown labels can combine in too many ways, so one example is given."""
-
-    def is_label(dimension: Dimension) -> bool:
-        return dimension.rank == LABEL.rank
-
     regardless = connections.for_all(is_label)
     yield from describing.parts(regardless, role)
     connections -= regardless

@@ -99,6 +99,6 @@ def _redacted_reason(tiers: Mapping[str, str], found: Direction, pod: str) -> st
     rule = found.decisive
     if rule is None or found.allowed is None or rule.policy.uid not in tiers:
         shows_tie = all(each.policy.uid not in tiers for each in found.tied)
-        return words.reason(found if shows_tie else found._replace(tied=()), pod)
+        return words.reason(found if shows_tie else found.with_tied(()), pod)
     verb = "allows" if found.allowed else "denies"
     return f"{rule.policy.type}:{rule.policy.name} in tier {tiers[rule.policy.uid]} {verb} it"

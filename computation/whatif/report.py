@@ -8,9 +8,9 @@ from typing import Final
 import msgspec
 
 from computation.reachability import words
-from computation.reachability.building import DEFAULTS, Options, build
+from computation.reachability.building import NO_HINTS, Hints, Options, build
 from computation.reachability.comparing import MAY_OPEN, OPENS
-from computation.reachability.members import ENTITY, POD, SERVICE
+from computation.reachability.members import ENTITY, POD, SERVICE, in_words
 from computation.reachability.model import Model
 from computation.reachability.peers import PeerSelector
 from computation.reachability.selectors import enforced_policies, uses_of
@@ -47,7 +47,7 @@ def report(
     submitted: set[ObjectKey],
     describe: Describe = words.reason,
     namespace: str = "",
-    options: Options = DEFAULTS,
+    hints: Hints = NO_HINTS,
     services: Sequence[Rerouted] = (),
 ) -> Report:
     """Report every connection that opens or closes. Raises TooComplex.
@@ -57,14 +57,14 @@ def report(
     """
     snapshots = before, after
     selectors = [each.pods for both in services for each in both if each.selector]
-    options = options._replace(namespace=namespace, backends=selectors)
-    models = build(snapshots, options)
+    hints = hints._replace(backends=selectors)
+    models = build(snapshots, Options(namespace=namespace), hints)
     remarks = list(findings(before, after, submitted))  # after `build`, which adds the stand-ins' Namespaces
     changes = [*_changes(snapshots, models, describe, namespace), *rerouting(snapshots, models, services)]
     if not changes and (services or before.objects != after.objects):
         # Listing every combination of unknown labels would bury the other changes, but "no change" must
         # hold for all of them.
-        models = build(snapshots, options._replace(any_labels=True, ipv6=True))
+        models = build(snapshots, Options(any_labels=True, ipv6=True, namespace=namespace), hints)
         changes = [*_changes(snapshots, models, describe, namespace), *rerouting(snapshots, models, services)]
         remarks += () if changes else _caveats(snapshots, models, namespace)
     return Report(changes, len(before.pods.keys() | after.pods.keys()), remarks)
@@ -114,7 +114,8 @@ def _for_future_pods(snapshots: Sequence[Snapshot], selectors: Sequence[PeerSele
             for each in _changes(snapshots, models, words.reason, ""):
                 verb = "opens" if each.change in (OPENS, MAY_OPEN) else "closes"
                 condition = each.condition and f" if {each.condition}"
-                example = f"{each.sources[0]} → {each.destinations[0]}{condition}"
+                ends = (in_words(names[0], one=True) for names in (each.sources, each.destinations))
+                example = " → ".join(ends) + condition
                 return f"for future Pods, the change {verb} connections such as {example}"
     except TooComplex:
         return _UNCHECKED

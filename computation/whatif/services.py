@@ -81,5 +81,5 @@ def _changes(
 
 def _one_example(connections: ConnectionSet) -> ConnectionSet:
     """Keep one combination of unknown labels, since there can be very many."""
-    regardless = connections.for_all(lambda each: each.rank == dimensions.LABEL.rank)
+    regardless = connections.for_all(dimensions.is_label)
     return regardless or describing.example(connections)

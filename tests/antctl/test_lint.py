@@ -272,7 +272,7 @@ def test_sarif_locates_rule_relative_to_repository(
         (
             tiered("a", "1, tier: mine", DB, "Drop"),
             (),
-            "p.yaml:5: AntreaClusterNetworkPolicy:a is in the unknown",
+            "p.yaml:5: ClusterNetworkPolicy a is in the unknown",
         ),
         (policy("a", "ingres: []"), (), "p.yaml:5"),
         (manifest("cilium.io/v2", "CiliumNetworkPolicy", "a", ""), (), "Cilium"),

@@ -31,6 +31,7 @@ SHOP = (
     + manifest("v1", "Service", "db", "selector: {app: db}, ports: [{port: 15432, targetPort: sql}]")
     + pod("client", "app: client").replace("shop", "office")
 )
+OFFICE = manifest("v1", "Namespace", "office", "", "")
 EXAMPLE = """expect:
 - {from: shop/web, to: "shop/db:5432", verdict: allow}
 - {from: 0.0.0.0/0, to: shop/db, verdict: deny}   # no port: all of them
@@ -108,7 +109,15 @@ def test_policy_that_admits_only_web_meets_the_example(verify: Verify) -> None:
         # Selectors, exceptions, and Pods that no manifest shows
         (ONLY_WEB, "{except: web}", "db", "deny", HOLDS, ""),
         (ONLY_WEB, "{except: web-0}", "db", "deny", FAILS, "shop/web-1 →"),
-        (ONLY_WEB, "'{team=a}/{serviceAccount=default}'", "db:5432", "allow", HOLDS, ""),
+        (ONLY_WEB + OFFICE, "'{team=a}/{serviceAccount=default}'", "db:5432", "allow", HOLDS, ""),
+        (
+            ONLY_WEB,
+            "'{team=a}/{serviceAccount=default}'",
+            "db:5432",
+            "allow",
+            UNKNOWN,
+            "Namespace office are",
+        ),
         (ONLY_WEB, "'{}/{app in (web,client)}'", "db:5432", "allow", FAILS, "office/client →"),
         (ONLY_WEB, "web", "web", "deny", FAILS, "shop/web-1 → shop/web-0"),
         (ONLY_WEB, "assumed/other/{app=web}", "db", "deny", HOLDS, ""),

@@ -140,7 +140,7 @@ def test_another_way_to_write_the_same_set_is_no_change(before, after):
 
 def test_a_change_that_only_future_pods_see_is_a_note():
     found = compared(admitting(among("web, db")), admitting("podSelector: {}"))
-    note = "for future Pods, the change opens connections such as shop/{} → shop/db"
+    note = "for future Pods, the change opens connections such as another Pod of Namespace shop → shop/db"
     assert (found.changes, [each.message for each in found.findings]) == ([], [note])
 
 

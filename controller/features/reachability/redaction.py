@@ -77,7 +77,7 @@ class RedactingWriter(StatusWriter):
             looks = tuple(look for look in found.looks if self._owns(look.rule))
             own = decisive if decisive is not None and self._owns(decisive) else None
             tied = found.tied if all(map(self._owns, found.tied)) else ()
-            shown = Direction(found.allowed, looks, own, found.isolating, tied=tied)
+            shown = Direction(found.allowed, looks, own, found.isolating).with_tied(tied)
             if self._involves_others:  # these texts name Nodes and Egresses
                 check = check._replace(remark="")
             else:

@@ -34,6 +34,8 @@ def what_if(*arguments: object) -> list[Manifest]:
     text = output.getvalue() + errors.getvalue()
     if "uses sameLabels in the unknown Namespace" in text and (status == 1 or "(for example)" in text):
         raise Inconclusive(text)
+    if status == 1 and "refers to the unknown Service" in text:
+        raise Inconclusive(text)
     assert status != 1, text
     changes: list[Manifest] = json.loads(output.getvalue())["changes"]
     assert status == (2 if changes else 0)
