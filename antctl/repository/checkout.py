@@ -13,6 +13,8 @@ from typing import Final
 from antctl.repository.settings import DEFAULTS, Settings
 
 DEFAULT_BRANCHES: Final = frozenset({"", "HEAD", "main", "master"})
+KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+_DEFINING: Final = (*KUSTOMIZATIONS, "Chart.yaml")
 _REMOTE_URL: Final = re.compile(r'^\[remote "[^\[]*?^\s*url\s*=\s*(\S+)', re.MULTILINE)
 _URL: Final = re.compile(r"(?:\w+://)?(?:[^/@]+@)?([^/:]+)(?::\d+(?=/))?[:/]+(.+?)(?:\.git)?/*")
 
@@ -37,6 +39,7 @@ class Checkout:
         self._assumed: set[str] = set()
         self.excluded: set[str] = set()
         self.notes: set[str] = set()
+        self.value_files: dict[Path, object] | None = None  # a cache for `digests`
 
     def shown(self, path: Path) -> str:
         """Return a path for a message. It starts as the user wrote it."""
@@ -51,12 +54,15 @@ class Checkout:
         """Return whether ``--exclude`` matches a path or KIND/NAMESPACE/NAME, and count it if so."""
         if not self.settings.excluded:
             return False
-        names = [subject] if isinstance(subject, str) else [self.subject(subject)]
-        if isinstance(subject, Path) and subject.is_relative_to(self.root):
-            names.append(os.path.relpath(subject, self.root))
-        if found := any(map(self.settings.excludes, names)):
-            self.excluded.add(names[0])
-        return found
+        if isinstance(subject, str):
+            names = [subject]
+        else:  # without its kustomization or Chart.yaml, a folder has no meaning
+            paths = [subject, *filter(os.path.isfile, (subject / name for name in _DEFINING))]
+            names = [self.subject(path) for path in paths]
+            names += [os.path.relpath(path, self.root) for path in paths if path.is_relative_to(self.root)]
+        found = next((name for name in names if name != "." and self.settings.excludes(name)), None)
+        self.excluded.update(filter(None, [found]))
+        return found is not None
 
     def contains(self, path: Path) -> bool:
         """Return whether a path may be read. Without git, `..` may leave the folder, but a link may not."""
@@ -100,7 +106,7 @@ class Checkout:
                 )
             ]
         self.root = max(candidates, key=score, default=self.root)
-        counts = Counter(_normalized(url) for url, path in claims if self.resolve(path))
+        counts = Counter(_normalized(url) for url, path in claims if url and self.resolve(path))
         self._assumed = {url for url, count in counts.items() if count == max(counts.values())}
 
     def is_source(self, url: str, path: str, bootstrap: bool = False) -> bool:

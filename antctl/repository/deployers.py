@@ -154,11 +154,13 @@ class Deployment:
         """
         subject, kind = subject_of(self.document), self.document["kind"]
         found = [each for target in targets for each in self.candidates(target)]
-        inputs = tuple(map(_deciding, (self.document, *found)))
+        inputs = tuple(map(deciding, (self.document, *found)))
         # `essence` takes the tag of a source for that of an image.
-        versions = [mapping(each, "spec").get("ref") for each in inputs]
-        paths = digests.deployed_paths(self.checkout, json.dumps(local, default=str))
-        digest = digests.of_paths(self.checkout, paths, versions, self.variant)
+        refs = [mapping(each, "spec", "ref") for each in inputs]
+        versions = [ref for ref in refs if ref.keys() & {"tag", "digest"}]
+        paths = list(digests.deployed_paths(self.checkout, json.dumps(local, default=str)))
+        # Without a digest, a cluster's copies of the inputs show whether anything changes.
+        digest = digests.of_paths(self.checkout, paths, versions) if paths or versions else ""
         remedy = f"render it and name the output as a further path, then add --exclude '{kind}/*'"
         unknown = Unknown(
             subject, f"{subject} {reason}", remedy, inputs=inputs, digest=digest, source=self.source
@@ -193,10 +195,10 @@ def parsed(value: Any) -> Any:
 
 
 def digest_of(documents: Iterable[Document]) -> str:
-    return fingerprint(sorted({fingerprint(essence(_deciding(each))) for each in documents}))
+    return fingerprint(sorted({fingerprint(essence(deciding(each))) for each in documents}))
 
 
-def _deciding(document: Document) -> Document:
+def deciding(document: Document) -> Document:
     """Return an object with only the fields that decide what is rendered."""
     kind, namespace, name = reference(document)
     metadata = {"name": name} | ({"namespace": namespace} if namespace else {})

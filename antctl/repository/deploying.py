@@ -92,6 +92,14 @@ class Deployer:
             known = [each for _, each in result.output.manifests]
             if Catalog([*known, *self._supplied]).by_kind == catalog.by_kind:
                 break
+        # A cycle may deploy the starting files again, and that version counts.
+        again = {
+            id(each)
+            for part in parts
+            if part.files and part.files <= result.output.files
+            for _, each in part.manifests
+        }
+        result.output.manifests = [each for each in result.output.manifests if id(each[1]) not in again]
         return result
 
     def _starting_points(self, parts: Sequence[Output], catalog: Catalog) -> Output:
@@ -158,9 +166,6 @@ class Deployer:
             (Source(source, source.locate, subfolder or source.subfolder, deployer), variables.apply(each))
             for source, each in result.manifests
         ]
-        result.unknowns = [
-            each._replace(digest=fingerprint([each.digest, subfolder])) if subfolder else each
-            for each in output.unknowns + result.unknowns
-        ]
+        result.unknowns += output.unknowns
         result.files = output.files
         return result

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from antctl.repository import kustomizations
-from antctl.repository.checkout import Checkout, is_specific, real
+from antctl.repository.checkout import KUSTOMIZATIONS, Checkout, is_specific, real
 from antctl.repository.unknowns import essence, fingerprint
 from runtime import manifestfiles, userfiles
 from runtime.userfiles import UserFileError
@@ -48,7 +48,9 @@ def of_paths(checkout: Checkout, paths: Iterable[Path], *more: object) -> str:
             pending += _referred(checkout, path, text)
             needs_values = needs_values or bool(_VALUES_FROM.search(text))
     if needs_values:
-        found |= _value_files(checkout)
+        if checkout.value_files is None:
+            checkout.value_files = _value_files(checkout)
+        found |= checkout.value_files
     return fingerprint([{checkout.subject(path): each for path, each in found.items() if each}, *more])
 
 
@@ -57,11 +59,11 @@ def of_files(checkout: Checkout, files: Iterable[Path], *more: object) -> str:
     return fingerprint([{checkout.subject(each): _content(each)[1] for each in files}, *more])
 
 
-def of_objects(checkout: Checkout, documents: list[Any]) -> str:
-    """Return a digest of objects, and of the paths that they may deploy."""
+def of_objects(checkout: Checkout, documents: list[Any], more: list[Path]) -> str:
+    """Return a digest of objects, of the paths that they may deploy, and of ``more`` paths."""
     texts = (json.dumps(each, default=str) for each in documents)
     paths = [path for text in texts if _DEPLOYER.search(text) for path in deployed_paths(checkout, text)]
-    return of_paths(checkout, paths, _summary(documents))
+    return of_paths(checkout, paths + more, _summary(documents))
 
 
 def of_values(value: Any) -> str:
@@ -112,7 +114,7 @@ def _without_scheduling(document: Any) -> Any:
 
 
 def _referred(checkout: Checkout, file: Path, text: str) -> Iterator[Path]:
-    if file.name in kustomizations.KUSTOMIZATIONS:
+    if file.name in KUSTOMIZATIONS:
         content = kustomizations.load_or_empty(file)
         yield from kustomizations.existing(file.parent, content)
         if not content or content.keys() & {"helmCharts", *kustomizations.PLUGINS}:

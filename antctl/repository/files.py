@@ -36,7 +36,7 @@ _OTHER_TOOLS: Final = re.compile(
     r"v1alpha1|(skaffold|backstage\.io|k3d\.io|kind\.x-k8s\.io|eksctl\.io|k0sctl\.k0sproject\.io|kuttl\.dev|"
     r"(kubeadm|kubelet\.config|kubeproxy\.config|audit|apiserver\.config)\.k8s\.io|viaduct\.ai)/.*"
 )
-_VALUES_FILE: Final = re.compile(r"(.*[-_.])?values([-_.].*)?")
+VALUES_FILE: Final = re.compile(r"(.*[-_.])?values([-_.].*)?")
 _OPAQUE: Final = (
     b"\0GITCRYPT",
     b"-----BEGIN PGP",
@@ -140,8 +140,8 @@ def _is_manifest(document: Any, file: str) -> bool:
             str(kind).endswith("Policy") and "spec" in document
         )
     body = document.keys() & {"metadata", "spec"}
-    if _VALUES_FILE.fullmatch(Path(file).stem) and not (api_version or kind):
-        return False
+    if VALUES_FILE.fullmatch(Path(file).stem) and not api_version:
+        return bool(kind) and document.keys() <= {"kind", "metadata", "spec"} and bool(body)
     if api_version or kind:
         return bool(body) or document.keys() <= {"apiVersion", "kind", "items"}
     named = "name" in mapping(document, "metadata")
@@ -152,21 +152,28 @@ def _is_manifest(document: Any, file: str) -> bool:
 def without_encrypted(manifests: Iterable[tuple[Source, Document]]) -> Output:
     """Keep SOPS-encrypted Secrets with their ciphertext, and turn other encrypted objects into unknowns."""
     output = Output()
-    for source, document in manifests:
-        if "sops" in document:
-            document = {name: each for name, each in document.items() if name != "sops"}
-            is_secret = document.keys() & {"data", "stringData"} and "spec" not in document
-            if is_secret and CIPHERTEXT in str(document["kind"]):
-                document |= {"apiVersion": "v1", "kind": "Secret"}
-            elif matters(document["kind"]) and CIPHERTEXT in repr(document):
-                subject = re.sub(r"ENC\[.*?\]", "encrypted", subject_of(document))
-                text = f"{subject} is encrypted"
-                output.unknowns.append(
-                    Unknown(subject, text, _DECRYPT, digest=fingerprint(document), source=source)
-                )
-                continue
-        output.manifests.append((source, document))
+    for source, written in manifests:
+        document = _without_sops(written) if "sops" in written else written
+        if document is written or not matters(document["kind"]) or CIPHERTEXT not in repr(document):
+            output.manifests.append((source, document))
+        else:
+            subject = re.sub(r"ENC\[.*?\]", "encrypted", subject_of(document))
+            text, digest = f"{subject} is encrypted", fingerprint(document)
+            output.unknowns.append(Unknown(subject, text, _DECRYPT, digest=digest, source=source))
     return output
+
+
+def _without_sops(written: Document) -> Document:
+    """Remove the metadata of SOPS. An object of an encrypted kind that has only data counts as a Secret."""
+    document = {name: each for name, each in written.items() if name != "sops"}
+    if (
+        CIPHERTEXT in str(document["kind"])
+        and document.keys() & {"data", "stringData"}
+        and "spec" not in document
+    ):
+        name = f"{CIPHERTEXT}{fingerprint(document.get('metadata'))}]"
+        return document | {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}
+    return document
 
 
 def language(file: Path) -> str:
@@ -219,7 +226,7 @@ def _is_unparsed_template(text: str) -> bool:
 
 
 def _is_packaged_chart(file: Path) -> bool:
-    import tarfile
+    import tarfile  # imported lazily, to keep antctl's startup fast
 
     with suppress(tarfile.TarError, OSError, EOFError), tarfile.open(file) as archive:
         return any(each.name.endswith("/Chart.yaml") for each in archive)

@@ -206,7 +206,8 @@ def _build(checkout: Checkout, folder: Path, edits: Document, ignored: str) -> O
     for parent in reversed(folder.parents):
         rules += _ignore_rules(checkout, parent) if parent.is_relative_to(checkout.root) else []
     listed = [f"./{each.relative_to(folder)}" for each in _manifests(checkout, folder, rules)]
-    return kustomize.render(checkout, folder, edits | {"resources": listed})
+    output = kustomize.render(checkout, folder, edits | {"resources": listed})
+    return output.add(Output(files={each for each in checkout.walk(folder) if _is_ignored(each, rules)}))
 
 
 def _manifests(checkout: Checkout, folder: Path, rules: list[tuple[Path, str]]) -> Iterator[Path]:

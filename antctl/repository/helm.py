@@ -23,7 +23,7 @@ from runtime.manifestfiles import Document
 from runtime.userfiles import UserFileError
 
 CHART: Final = "Chart.yaml"
-_REMEDY: Final = "pipe `helm template` in, with - as a further path, and leave the chart out with --exclude"
+REMEDY: Final = "pipe `helm template` in, with - as a further path, and leave the chart out with --exclude"
 _NO_NAMESPACE: Final = "antctl-release-namespace"
 _TEMPLATE: Final = re.compile(r"^---\n# Source: [^/\n]*/(.*)\n", re.MULTILINE)
 _READS_CLUSTER: Final = re.compile(r"\{\{[^}]*(\blookup\s|\.Capabilities\.APIVersions)")
@@ -55,9 +55,9 @@ def render(checkout: Checkout, chart: Path, release: Release) -> Output:
         )
         digest = digests.of_paths(checkout, [chart, *value_files], arguments)
         return Unknown(
-            checkout.subject(chart),
+            checkout.subject(chart / CHART if chart == checkout.folder else chart),
             f"{shown} is a Helm chart {text}",
-            _REMEDY,
+            REMEDY,
             digest=digest,
             invalid=invalid,
         )
@@ -71,7 +71,8 @@ def render(checkout: Checkout, chart: Path, release: Release) -> Output:
         if [name for name, _ in first] != [name for name, _ in second]:
             raise ToolError("its objects differ each time")
     except (ToolError, UserFileError, OSError) as error:
-        output.unknowns.append(unknown(f"that was not rendered: {error}", "parse error" in str(error)))
+        reason = "its dependencies are not in charts/" if "missing in charts/" in str(error) else error
+        output.unknowns.append(unknown(f"that was not rendered: {reason}", "parse error" in str(error)))
         return output
     for (template, document), (_, again) in zip(first, second, strict=True):
         file = checkout.shown(chart / template) if chart.is_dir() else shown

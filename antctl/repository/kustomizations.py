@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any, Final
 
-from antctl.repository.checkout import real
+from antctl.repository.checkout import KUSTOMIZATIONS, real
 from runtime import userfiles
 from runtime.manifestfiles import Document
 from runtime.userfiles import UserFileError
 
-KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 # Field names are in lower case, because kustomize ignores their case.
 RESOURCES: Final = ("resources", "bases")
 PLUGINS: Final = ("generators", "transformers", "validators")
@@ -59,20 +59,20 @@ def names(value: Any, field: str = "") -> Iterator[str]:
 
 def existing(folder: Path, value: Any) -> Iterator[Path]:
     """Yield the existing files that a kustomization names; for a folder, its kustomization file."""
-    for name in names(value):
+    for name in filterfalse(os.path.isabs, names(value)):
         if os.path.isfile(path := folder / name):
             yield path
         elif file := file_in(path):
             yield file
 
 
-def inputs(kustomization: Path) -> set[Path]:
+def inputs(kustomization: Path, is_allowed: Callable[[Path], bool] = bool) -> set[Path]:
     """Return the resolved paths of the files that a kustomization uses, directly or through others."""
     found: set[Path] = set()
     pending = [kustomization]
     while pending:
         file = pending.pop()
-        for path in existing(file.parent, load_or_empty(file)):
+        for path in filter(is_allowed, existing(file.parent, load_or_empty(file))):
             if real(path) not in found and path.name in KUSTOMIZATIONS:
                 pending.append(path)
             found.add(real(path))

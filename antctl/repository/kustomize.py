@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from antctl.errors import CommandError
 from antctl.repository import digests, kustomizations, sources, tools
-from antctl.repository.checkout import Checkout, real
-from antctl.repository.kustomizations import KUSTOMIZATIONS, file_in, inputs
+from antctl.repository.checkout import KUSTOMIZATIONS, Checkout, real
+from antctl.repository.kustomizations import file_in, inputs
 from antctl.repository.outputs import Output, mapping
 from antctl.repository.sources import Source
 from antctl.repository.staging import Stage
@@ -83,7 +83,7 @@ def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> O
         origins = _Origins(checkout, (*command, *options), stage)
         output.manifests = [(Source(shown, partial(origins.locate, each)), each) for each in built]
         return output.add(stage.output)
-    output.files |= set(filter(checkout.contains, inputs(file))) if file else set()
+    output.files |= inputs(file, checkout.contains) if file else set()
     digest = digests.of_paths(checkout, output.files, digests.of_values(edits))
     output.unknowns = [each for each in stage.output.unknowns if each.invalid] if stage else []
     output.unknowns.append(Unknown(checkout.subject(file or folder), failure, digest=digest, invalid=invalid))

@@ -10,15 +10,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
-from antctl.repository import deploying, digests, files, helm, kustomize, units
+from antctl.repository import entrypoints, files, kustomize, units
 from antctl.repository.checkout import Checkout, real
 from antctl.repository.deployers import Catalog
-from antctl.repository.deploying import Deployer, Result
+from antctl.repository.deploying import Deployer
 from antctl.repository.kustomize import KUSTOMIZATIONS, KUSTOMIZE_SECONDS
 from antctl.repository.outputs import Output
 from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.units import Unit
-from antctl.repository.unknowns import Unknown, listing, refuse_invalid
+from antctl.repository.unknowns import Unknown, fingerprint, listing, refuse_invalid
 from runtime import userfiles
 from runtime.manifestfiles import Document
 from runtime.text import abbreviate
@@ -29,7 +29,6 @@ __all__ = ["KUSTOMIZATIONS", "KUSTOMIZE_SECONDS", "Contents", "Manifest", "read"
 Manifest = tuple[str, Document]  # the name of its source, which may be a `sources.Source`, and the object
 
 _NAMED_IN_NOTE: Final = 3
-_UNDEPLOYED: Final = "name it as a further path (with --from) if you apply it, or leave it out with --exclude"
 
 
 class Contents(NamedTuple):
@@ -73,10 +72,6 @@ def _documents(found: Sequence[Unit]) -> Iterator[Document]:
         yield from (each for _, each in files.without_encrypted(unit.output.manifests).manifests)
 
 
-def _holds_entry(unit: Unit) -> bool:
-    return any(deploying.is_entry(each) for _, each in unit.output.manifests)
-
-
 class _Input:
     """One path that the user named."""
 
@@ -89,8 +84,8 @@ class _Input:
         )
         self._skipped: units.Skipped = defaultdict(list)
         self._applied: list[Path] = []
-        self._is_folder = path != "-" and (target.is_dir() or target.name in KUSTOMIZATIONS)
-        if self._is_folder:
+        self.is_folder = path != "-" and (target.is_dir() or target.name in KUSTOMIZATIONS)
+        if self.is_folder:
             self.units = units.of_folder(self.checkout, self._skipped)
         else:
             self.units = [self._read_stdin() if path == "-" else self._read_file(target)]
@@ -118,116 +113,31 @@ class _Input:
         return Unit(file, files.read(self.checkout, file, listed=True))
 
     def deploy(self, present: Catalog, others: Sequence[_Input]) -> Output:
-        """Return what the path deploys. Its ``files`` are those that Flux and Argo CD use."""
-        supplied = [
-            each for one in others if not any(map(_holds_entry, one.units)) for each in _documents(one.units)
-        ]
-        deployer = Deployer(self.checkout, present, supplied)
+        """Return what the path deploys. ``present`` has the objects of all paths."""
+        checkout, holds_entry = self.checkout, entrypoints.holds_entry
+        plain = [one for one in others if not any(map(holds_entry, one.units))]
+        deployer = Deployer(checkout, present, [each for one in plain for each in _documents(one.units)])
         if claims := deployer.claims(each for unit in self.units for each in unit.output.manifests):
-            self.checkout.find_root(claims, [unit.file for unit in self.units if _holds_entry(unit)])
-        entries = self._entry_points()
-        results = self._outermost(deployer, entries)
-        if not any(each.is_local for each in results.values()):
-            return self._deploy_all(deployer)
-        self._applied = list(results)
-        output = Output().add(*(each.output for each in results.values()))
-        used = output.files | {real(unit.file) for folder in results for unit in entries[folder]}
-        named = {real(unit.file) for one in others for unit in one.units}
-        for unit in self.units:
-            if real(unit.file) not in used and real(unit.file) not in named:
-                output.unknowns += self._undeployed(unit)
-        return output
-
-    def _entry_points(self) -> dict[Path, list[Unit]]:
-        """Return the folders that hold Flux Kustomizations or Applications, each with the units in it."""
-
-        def folder(unit: Unit) -> Path:
-            parent = unit.file.parent
-            return (
-                parent.parent if parent.name == "flux-system" and parent != self.checkout.folder else parent
+            checkout.find_root(claims, [unit.file for unit in self.units if holds_entry(unit)])
+        if applied := entrypoints.deploy(checkout, deployer, self.units):
+            inner = [
+                one for one in others if not one.is_folder or checkout.folder in one.checkout.folder.parents
+            ]
+            used = {real(unit.file) for one in inner for unit in one.units}
+            used.update(*(each.files for each in applied.values()))
+            rest = Output(unknowns=list(entrypoints.undeployed(checkout, self.units, used)))
+        else:
+            applied, rest = entrypoints.deploy_all(
+                checkout, deployer, self.units, self._skipped.get(units.UNRELATED, [])
             )
-
-        entries: dict[Path, list[Unit]] = {folder(unit): [] for unit in self.units if _holds_entry(unit)}
-        for unit in self.units if entries else ():
-            entries.get(folder(unit), []).append(unit)
-        return entries
-
-    def _outermost(self, deployer: Deployer, entries: dict[Path, list[Unit]]) -> dict[Path, Result]:
-        """Deploy the entry points, except those that another one deploys."""
-
-        def is_covered(folder: Path) -> bool:
-            holders = {real(unit.file) for unit in entries[folder] if _holds_entry(unit)}
-            return holders <= set().union(
-                *(each.output.files for other, each in results.items() if other != folder)
-            )
-
-        # To save builds, begin with the entry points that are not below a path that another one deploys.
-        targets = {
-            folder: {
-                self.checkout.resolve(path)
-                for unit in found
-                for _, path in deployer.claims(unit.output.manifests)
-            }
-            for folder, found in entries.items()
-        }
-        order = sorted(
-            entries,
-            key=lambda folder: sum(
-                not paths.isdisjoint((folder, *folder.parents))
-                for other, paths in targets.items()
-                if other != folder
-            ),
-        )
-        results: dict[Path, Result] = {}
-        for folder in order:
-            if not is_covered(folder):
-                subfolder = self.checkout.subject(folder) if self._is_folder else ""
-                results[folder] = deployer.deploy([unit.output for unit in entries[folder]], subfolder)
-        for folder in reversed(list(results)):
-            if is_covered(folder):
-                del results[folder]
-        # A file that one entry point deploys does not also count as the neighbor of another's objects.
-        for folder in results:
-            used = set().union(*(each.output.files for other, each in results.items() if other != folder))
-            if len(rest := [unit for unit in entries[folder] if real(unit.file) not in used]) < len(
-                entries[folder]
-            ):
-                results[folder] = deployer.deploy(
-                    [unit.output for unit in rest], self.checkout.subject(folder)
-                )
-        return results
-
-    def _deploy_all(self, deployer: Deployer) -> Output:
-        """Deploy every unit, except the charts that a HelmRelease installs."""
-        output = deployer.deploy([unit.output for unit in self.units if not unit.is_built], "").output
-        built = {
-            unit.file: deployer.deploy(
-                [unit.output], self.checkout.subject(unit.file.parent).removesuffix(".")
-            ).output
-            for unit in self.units
-            if unit.is_built
-        }
-        used = output.files.union(*(each.files for each in built.values()))
-        used |= {
-            file
-            for unit in self.units
-            if unit.is_built
-            for file in unit.output.files
-            if file != unit.file and file.name == helm.CHART
-        }
-        self._applied = [file.parent for file in built if file not in used]
-        return Output().add(*(each for file, each in built.items() if file not in used), output)
-
-    def _undeployed(self, unit: Unit) -> list[Unknown]:
-        """Return what is unknown about a unit that no Flux or Argo CD object deploys."""
-        readable = files.without_encrypted(unit.output.manifests)
-        unknowns = [each._replace(invalid=False) for each in unit.output.unknowns + readable.unknowns]
-        if found := [each for _, each in readable.manifests if files.matters(each["kind"])]:
-            path = unit.file.parent if unit.is_built else unit.file
-            text = f"{self.checkout.shown(path)} has objects that no Flux or Argo CD object deploys"
-            digest = digests.of_objects(self.checkout, found)
-            unknowns.append(Unknown(self.checkout.subject(path), text, _UNDEPLOYED, digest=digest))
-        return unknowns
+        self._applied = list(applied)
+        for folder, each in applied.items() if len(applied) > 1 else ():
+            # Two clusters may have an unknown with the same subject and content.
+            each.unknowns = [
+                one._replace(digest=fingerprint([one.digest, checkout.subject(folder)]))
+                for one in each.unknowns
+            ]
+        return Output().add(*applied.values(), rest)
 
     def notes(self, used: set[Path]) -> Iterator[str]:
         yield from sorted(self.checkout.notes)

@@ -4,26 +4,29 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
-from contextlib import suppress
+from collections import defaultdict
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from antctl.repository import digests, files, helm, kustomizations
-from antctl.repository.checkout import Checkout, real
-from antctl.repository.kustomizations import FOLDERS, KUSTOMIZATIONS, PLUGINS, REMOTE, RESOURCES
+from antctl.repository.checkout import KUSTOMIZATIONS, Checkout, real
+from antctl.repository.kustomizations import FOLDERS, PLUGINS, REMOTE, RESOURCES
 from antctl.repository.outputs import Output, items, mapping
 from antctl.repository.unknowns import Unknown
 from runtime import userfiles
 from runtime.manifestfiles import Document
 from runtime.userfiles import UserFileError
 
+_EDITED: Final = ("resources", "components", "patches", "namespace", "labels", "replicas")
+
 
 class Stage:
     """A kustomization and its inputs, without those that are remote, excluded or outside the repository.
 
     ``edits`` changes the kustomization as a deployer does: lists are appended, and other values are replaced.
-    With ``checked``, each resource is parsed, and a broken one is left out. Raises UserFileError.
+    With ``checked``, each resource is parsed, to leave out what is unreadable. Raises UserFileError.
     """
 
     def __init__(self, checkout: Checkout, folder: Path, edits: Document, checked: bool = False) -> None:
@@ -32,13 +35,14 @@ class Stage:
         self.is_complete = True
         self._checkout, self._checked = checkout, checked
         self._copies: dict[Path, Path | Document] = {}
+        self._decrypted: defaultdict[Path, list[str]] = defaultdict(list)  # by kustomization
         self._resources: set[Path] = set()
         self._omitted: list[tuple[Unknown, object]] = []
         self.top = self._add_kustomization(folder, edits)
         if self._omitted:
             # Kustomizations and patches change the omitted objects too. Resources do only by replacements.
-            texts = [str(each) for each in self._copies.values() if isinstance(each, dict)]
-            copied = any("'replacements'" in each or "'vars'" in each for each in texts)
+            contents = [each for each in self._copies.values() if isinstance(each, dict)]
+            copied = any(each.keys() & {"replacements", "vars", "transformers"} for each in contents)
             shaping = self.output.files - (set() if copied else self._resources)
             digest = digests.of_files(checkout, shaping, digests.of_values(edits))
             self.output.unknowns += (
@@ -67,20 +71,26 @@ class Stage:
             raise UserFileError(files.outside(self._checkout, file).text)
         self.output.files |= {real(file)} if found else set()
         content = kustomizations.load(file, self._checkout.shown(file)) if found else {}
+        content = {
+            name.lower() if str(name).lower() in _EDITED else name: each for name, each in content.items()
+        }
         for field, value in edits.items():
             content[field] = items(content.get(field)) + value if isinstance(value, list) else value
         kept: Document = {}
+        charts = []
         self._copies[file] = kept
         for field, value in content.items():
             if (name := str(field).lower()) in ("helmcharts", "helmchartinflationgenerator"):
+                charts += items(value)
                 continue
             entries = [each for item in items(value) for each in self._entry(file, name, item)]
             if isinstance(value, list) or entries:
                 kept[field] = entries if isinstance(value, list) else entries[0]
-        for chart in items(content.get("helmCharts")) + items(content.get("helmChartInflationGenerator")):
+        for chart in charts:
             kept["resources"] = items(kept.get("resources")) + self._chart(file, content, mapping(chart))
+        if self._decrypted[file]:
+            kept["resources"] = items(kept.get("resources")) + self._decrypted[file]
         if content or not found:
-            kept.setdefault("buildMetadata", [])
             kept["metadata"] = kept.get("metadata") or {"name": "staged"}  # kustomize rejects an empty one
         return file
 
@@ -113,19 +123,25 @@ class Stage:
             self.output.files.add(real(path))
             if field in RESOURCES:
                 self._resources.add(real(path))
-                if self._checked and (unknowns := files.read(checkout, path, listed=True).unknowns):
-                    self.output.unknowns += unknowns
-                    self.is_complete = False
-                    return False
-            self._copies.setdefault(path, path)
+            is_checked = field in RESOURCES and self._checked
+            self._copies.setdefault(path, self._readable(path) if is_checked else path)
         return True
+
+    def _readable(self, file: Path) -> Document:
+        """Return a List of those objects of a file that kustomize can read, and report the others."""
+        read = files.read(self._checkout, file, listed=True)
+        readable = files.without_encrypted(read.manifests)
+        self.output.unknowns += read.unknowns
+        self._omitted += ((each, "") for each in readable.unknowns)
+        self.is_complete &= not (read.unknowns or readable.unknowns)
+        return {"apiVersion": "v1", "kind": "List", "items": [each for _, each in readable.manifests]}
 
     def _add_plugin(self, file: Path, item: str) -> bool:
         """Add the inputs of a generator or transformer. Return False unless it is built into kustomize."""
         path = file.parent / item
         paths = [path] if os.path.isfile(path) else []
         if kustomization := kustomizations.file_in(path):
-            paths = sorted(kustomizations.inputs(kustomization) & self._resources)
+            paths = sorted(kustomizations.inputs(kustomization, self._checkout.contains) & self._resources)
         texts = [userfiles.read(each) for each in paths] or [item]
         configs = [
             each for text in texts for each in userfiles.documents(text, item) if isinstance(each, dict)
@@ -137,19 +153,14 @@ class Stage:
             return all([self._add(file, "path", name) for name in names])  # noqa: C419
         inputs = [real(each) for name in names if self._checkout.contains(each := file.parent / name)]
         self.output.files.update(filter(os.path.isfile, inputs))
-        if all(str(each.get("kind")).lower() == "ksops" for each in configs):
-            with suppress(UserFileError):
-                read = Output().add(*(files.read(self._checkout, each) for each in inputs))
-                secrets = files.without_encrypted(read.manifests)
-                if not (
-                    read.unknowns
-                    or secrets.unknowns
-                    or any(files.matters(each["kind"]) for _, each in secrets.manifests)
-                ):
-                    self.is_complete = False
-                    return False
+        if all(str(each.get("kind")).lower() == "ksops" and "files" in each for each in configs):
+            read = Output().add(*(files.read(self._checkout, each, listed=True) for each in inputs))
+            if not read.unknowns:  # KSOPS only decrypts these files
+                self._decrypted[file] += (self._generated(file, self._readable(each)) for each in inputs)
+                return False
+        subject = self._checkout.subject(Path(os.path.normpath(path)) if paths else file)
         digest = digests.of_paths(self._checkout, [file.parent])
-        return self._omit(file, item if paths else "an inline plugin", "needs a plugin of kustomize", digest)
+        return self._omit(file, item if paths else "an inline entry", "needs a plugin", digest, subject)
 
     def _chart(self, file: Path, content: Document, chart: Document) -> list[str]:
         """Render a local chart of ``helmCharts``, and return the name of its output."""
@@ -187,11 +198,12 @@ class Stage:
         self._copies[file.parent / name] = document
         return name
 
-    def _omit(self, file: Path, name: str, reason: str, more: object = "") -> bool:
+    def _omit(self, file: Path, name: str, reason: str, more: object = "", subject: str = "") -> bool:
+        """Report an input that is left out. Unless ``subject`` is set, that is its name without a version."""
         self.is_complete = False
-        subject = f"{self._checkout.subject(file)}/{name.partition('?')[0]}"
+        written = re.sub(r"(?<=://)[^/@]*@", "", name)  # without a password
+        subject = subject or written.partition("?")[0]
         if not self._checkout.excludes(subject):
-            text = f"{self._checkout.shown(file)}: {name} {reason}"
-            remedy = "copy it into the repository, or leave it out with --exclude KUSTOMIZATION_FILE"
-            self._omitted.append((Unknown(subject, text, remedy), [name, more]))
+            text = f"{self._checkout.shown(file)}: {written} {reason}"
+            self._omitted.append((Unknown(subject, text, files.RENDER), [name, more]))
         return False

@@ -43,7 +43,7 @@ def run(command: Sequence[str | Path], scratch: Path) -> str:
         message = " ".join(
             line.strip() for line in lines if not line.startswith(("# Warning", "Use --debug"))
         )
-        raise ToolError(message.strip(), invalid=done.returncode > 0)
+        raise ToolError(message.partition(" goroutine ")[0].strip(), invalid=done.returncode == 1)
     return done.stdout.decode(errors="replace")
 
 

@@ -6,16 +6,16 @@ import os
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from antctl.repository import files, helm, kustomizations, kustomize, tools
-from antctl.repository.checkout import Checkout, real
-from antctl.repository.kustomizations import KUSTOMIZATIONS
+from antctl.repository.checkout import KUSTOMIZATIONS, Checkout, real
 from antctl.repository.outputs import Output
 from antctl.repository.unknowns import Unknown
 from runtime import manifestfiles
 
 Skipped = defaultdict[str, list[Path]]  # by reason
+UNRELATED: Final = "it holds no Kubernetes object"
 
 
 class Unit(NamedTuple):
@@ -29,10 +29,12 @@ class Unit(NamedTuple):
 def of_folder(checkout: Checkout, skipped: Skipped) -> list[Unit]:
     """Read and build a folder. Below a kustomization or chart, only that decides which files count."""
     units: list[Unit] = []
+    if checkout.excludes(checkout.folder):
+        return units
     found = list(_walk(checkout, checkout.folder, units))
-    roots = {file.parent: file for file in found if file.name == helm.CHART}
+    roots = {file.parent: file for file in found if file.name == helm.CHART and file.is_file()}
     roots |= {file.parent: file for file in found if file.name in KUSTOMIZATIONS}
-    applied = [roots[checkout.folder]] if checkout.folder in roots else _applied(roots)
+    applied = [roots[checkout.folder]] if checkout.folder in roots else _applied(checkout, roots)
     outputs = tools.in_parallel(lambda file: _build(checkout, file), applied)
     units += (Unit(file, output, True) for file, output in zip(applied, outputs, strict=True))
     used = {file for output in outputs for file in output.files}
@@ -66,10 +68,14 @@ def _walk(checkout: Checkout, folder: Path, unreadable: list[Unit]) -> Iterator[
             yield path
 
 
-def _applied(roots: dict[Path, Path]) -> list[Path]:
+def _applied(checkout: Checkout, roots: dict[Path, Path]) -> list[Path]:
     """Return the outermost kustomizations and charts that are not bases, components or libraries."""
     outermost = [file for folder, file in roots.items() if roots.keys().isdisjoint(folder.parents)]
-    inputs = {real(file): kustomizations.inputs(file) for file in outermost if file.name != helm.CHART}
+    inputs = {
+        real(file): kustomizations.inputs(file, checkout.contains)
+        for file in outermost
+        if file.name != helm.CHART
+    }
     # Kustomizations that list each other are built, so that kustomize reports the cycle.
     bases = {path for file, paths in inputs.items() for path in paths if file not in inputs.get(path, ())}
     return [
@@ -103,5 +109,5 @@ def _read(checkout: Checkout, file: Path, skipped: Skipped) -> Unit | None:
     elif (output := files.read(checkout, file)).manifests or output.unknowns:
         return Unit(file, output)
     else:
-        skipped["it holds no Kubernetes object"].append(file)
+        skipped[UNRELATED].append(file)
     return None
