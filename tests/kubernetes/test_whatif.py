@@ -196,6 +196,38 @@ async def test_a_null_field_counts_as_absent(what_if: WhatIf, shared_cluster: Cl
     assert code == 2, err
 
 
+async def test_a_custom_resource_matters_only_if_it_differs_from_the_stored_one(
+    what_if: WhatIf, shared_cluster: Cluster
+) -> None:
+    definition = manifest(
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
+        "databases.example.com",
+        "group: example.com, scope: Namespaced, names: {kind: Database, plural: databases}, versions: "
+        "[{name: v1, served: true, storage: true, schema: {openAPIV3Schema: "
+        "{type: object, x-kubernetes-preserve-unknown-fields: true}}}]",
+        "",
+    )
+    database = manifest("example.com/v1", "Database", "main", "instances: 2, image: 'sql:1'")
+    assert (await what_if("admin", database))[0] == 1
+    shared_cluster.kubectl("apply", "--validate=false", "-f", "-", input=definition)
+    shared_cluster.kubectl("wait", "--for=condition=Established", "crd/databases.example.com")
+    shared_cluster.kubectl("apply", "--validate=false", "-f", "-", input=database)
+    assert (await what_if("admin", database.replace("sql:1", "sql:2")))[0] == 0
+    code, _, err = await what_if("admin", database.replace("instances: 2, ", ""))
+    assert (code, "Database/shop/main may create Pods" in err) == (1, True)
+
+
+async def test_a_service_that_leads_elsewhere_does_not_pass(what_if: WhatIf, shared_cluster: Cluster) -> None:
+    service = manifest("v1", "Service", "sql", "selector: {app: db}, ports: [{port: 80, targetPort: 5432}]")
+    shared_cluster.kubectl("apply", "--validate=false", "-f", "-", input=service)
+    moved = service.replace("5432", "missing")
+    assert [(await what_if(user, service))[0] for user in ("admin", "edit")] == [0, 0]
+    assert f"Closes {WEB} service/sql 80" in connections((await what_if("admin", moved))[1], "OtherPeers")
+    code, _, err = await what_if("edit", moved)
+    assert (code, "Service sql leads to other Pods or ports" in err) == (1, True)
+
+
 async def test_a_team_cannot_preview_deleting_a_cluster_policy(what_if: WhatIf) -> None:
     code, _, err = await what_if("view", "", "-n", "shop", "--delete", "acnp/guard")
     assert code == 1
