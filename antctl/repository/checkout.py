@@ -43,12 +43,18 @@ class Checkout:
 
     def shown(self, path: Path) -> str:
         """Return a path for a message. It starts as the user wrote it."""
-        return os.path.normpath(self._given / os.path.relpath(path, self.folder))
+        relative = self._inner(path) or os.path.relpath(path, self.folder)
+        return os.path.normpath(os.path.join(self._given, relative))
 
     def subject(self, path: Path) -> str:
         """Return a path that is the same in every checkout."""
-        elsewhere = not path.is_relative_to(self.folder) and path.is_relative_to(self.root)
-        return os.path.relpath(path, self.root if elsewhere else self.folder)
+        is_elsewhere = path != self.folder and not self._inner(path) and path.is_relative_to(self.root)
+        return self._inner(path) or os.path.relpath(path, self.root if is_elsewhere else self.folder)
+
+    def _inner(self, path: Path) -> str:
+        """Return the relative path of what is below the folder, or "". It is faster than `relpath`."""
+        text, prefix = str(path), f"{self.folder}/"
+        return text[len(prefix) :] if text.startswith(prefix) else ""
 
     def excludes(self, subject: Path | str) -> bool:
         """Return whether ``--exclude`` matches a path or KIND/NAMESPACE/NAME, and count it if so."""

@@ -167,7 +167,8 @@ class Deployment:
         )
         if invalid:
             unknown = unknown._replace(
-                remedy="correct the path, or leave the object out with --exclude", invalid=True
+                remedy="correct the path, or leave the object out with --exclude",
+                invalid=bool(self.source.deployer),  # an entry point may be an archived file
             )
         self.output.unknowns = [each for each in self.output.unknowns if each.subject != subject] + [unknown]
 

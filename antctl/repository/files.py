@@ -75,18 +75,16 @@ def read(checkout: Checkout, file: Path, *, listed: bool = False) -> Output:
     """Return a file's objects. Unless it is ``listed`` as a manifest, an unrelated file has none."""
     shown, subject = checkout.shown(file), checkout.subject(file)
     try:
-        text = userfiles.read(shown if real(shown) == real(file) else file, userfiles.MANIFESTS)
-        if text[:64].encode(errors="replace").startswith(_OPAQUE):
-            raise UserFileError(shown)
+        text = userfiles.read(file, userfiles.MANIFESTS)
         output = parse(text, shown, subject, listed=listed)
     except UserFileError as error:
-        if head(file, 64).startswith(_OPAQUE):
-            unknown = Unknown(subject, f"{shown} is encrypted, or kept in Git LFS", _DECRYPT)
-        else:
-            unknown = Unknown(subject, str(error), invalid=True)
-        output = Output(unknowns=[unknown])
+        output = Output(unknowns=[Unknown(subject, str(error).replace(str(file), shown, 1), invalid=True)])
+    if not output.manifests and head(file, 64).startswith(_OPAQUE):
+        output.unknowns = [Unknown(subject, f"{shown} is encrypted, or kept in Git LFS", _DECRYPT)]
     if output.unknowns:
         digest = digests.of_paths(checkout, [file])
+        if not checkout.contains(file):  # a link or pipe that the user named
+            digest = digests.of_files(checkout, [file], [each.digest for each in output.unknowns])
         output.unknowns = [each._replace(digest=digest) for each in output.unknowns]
     output.files.add(real(file) if file.is_symlink() else file)
     return output
@@ -107,6 +105,12 @@ def parse(text: str, shown: str, subject: str, *, listed: bool = True) -> Output
     except UserFileError as error:
         if listed or _OBJECT_FIELD.search(text) or may_matter(text) or not _ANY_FIELD.search(text):
             reject(error, text)
+        return output
+    if not listed and documents and all(isinstance(each, str) for each in documents):
+        if not text.startswith("$ANSIBLE_VAULT"):
+            output.unknowns.append(
+                Unknown(subject, f"{shown} holds only text, which may be encoded", _DECRYPT)
+            )
         return output
     if not listed and not any(
         _is_manifest(each, shown) for document in documents for each in items(document)
@@ -191,7 +195,11 @@ def language(file: Path) -> str:
     is_yaml = name.endswith((".yaml", ".yml"))
     if (is_template or is_yaml) and "helmfile" in str(file.parts[-3:]) and _RELEASES.search(_text(file)):
         return "a helmfile"
-    is_template |= is_yaml and file.parent.name == "templates" and _is_unparsed_template(_text(file))
+    is_template |= (
+        is_yaml
+        and (file.parent.name == "templates" or file.stem.endswith(_TEMPLATES))
+        and _is_unparsed_template(_text(file))
+    )
     if is_template and _API_VERSION.search(text := _text(file)) and may_matter(text):
         versions = re.findall(r"^apiVersion: *(\S+)", text, re.MULTILINE)
         return "" if versions and all(map(_OTHER_TOOLS.fullmatch, versions)) else "a template"

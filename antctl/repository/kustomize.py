@@ -84,7 +84,8 @@ def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> O
         output.manifests = [(Source(shown, partial(origins.locate, each)), each) for each in built]
         return output.add(stage.output)
     output.files |= inputs(file, checkout.contains) if file else set()
-    digest = digests.of_paths(checkout, output.files, digests.of_values(edits))
+    unstaged = [] if stage else [folder, *kustomizations.existing(folder, edits)]
+    digest = digests.of_paths(checkout, [*output.files, *unstaged], digests.of_values(edits))
     output.unknowns = [each for each in stage.output.unknowns if each.invalid] if stage else []
     output.unknowns.append(Unknown(checkout.subject(file or folder), failure, digest=digest, invalid=invalid))
     return output

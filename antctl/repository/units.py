@@ -95,14 +95,15 @@ def _build(checkout: Checkout, file: Path) -> Output:
 
 def _read(checkout: Checkout, file: Path, skipped: Skipped) -> Unit | None:
     is_manifest = file.suffix.lower() in manifestfiles.ENDINGS
-    if file.is_symlink() and (is_manifest or file.is_dir()):
+    is_link = file.is_symlink()
+    if is_link and (is_manifest or file.is_dir()):
         if not real(file).is_relative_to(checkout.root):
             return Unit(file, Output(unknowns=[files.outside(checkout, file)]))
         if file.is_dir() and not real(file).is_relative_to(checkout.folder):
             return Unit(file, Output(unknowns=[files.unrendered(checkout, file, "a link to a folder")]))
-    if file.is_dir():
+    if is_link and file.is_dir():
         skipped["it is a link to a folder"].append(file)
-    elif (not file.is_symlink() or checkout.contains(file)) and (language := files.language(file)):
+    elif (not is_link or checkout.contains(file)) and (language := files.language(file)):
         return Unit(file, Output(unknowns=[files.unrendered(checkout, file, language)], files={file}))
     elif not is_manifest:
         skipped[f"its name does not end in {', '.join(manifestfiles.ENDINGS)}"].append(file)

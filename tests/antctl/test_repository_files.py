@@ -51,6 +51,8 @@ UNREADABLE = {
     "no-kind.yaml": (policy("a").replace("kind: NetworkPolicy", ""), Hides.ANYTHING, True),
     "no-version.yaml": (policy("a").replace("apiVersion", "#"), Hides.ANYTHING, True),
     "git-crypt.yaml": ("\0GITCRYPT\0abc", Hides.ANYTHING, False),
+    "git-crypt-like-utf-16.yaml": ("\0GITCRYPT\0abcd", Hides.ANYTHING, False),
+    "encoded.yaml": ("abc=", Hides.ANYTHING, False),
     "lfs.yaml": ("version https://git-lfs.github.com/spec/v1\noid sha256:abc", Hides.ANYTHING, False),
     "whole.sops.yaml": (f"{{data: {ENCRYPTED}, sops: {{}}}}", Hides.ANYTHING, False),
     "a.yaml.gpg": ("abc", Hides.ANYTHING, False),

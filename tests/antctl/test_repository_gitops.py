@@ -539,6 +539,19 @@ def test_a_broken_resource_does_not_hide_the_others() -> None:
     ]
 
 
+def test_a_broken_kustomization_below_a_generated_one_covers_the_whole_folder() -> None:
+    files = {"c/ks.yaml": flux("a", "app"), "app/sub/kustomization.yaml": "{{"}
+    old, new = (dict(versions(scan(write(name, files | {"app/a.yaml": policy(name)})))) for name in "ab")
+    assert old["app"] != new["app"]
+
+
+def test_a_missing_path_is_invalid_only_if_its_object_is_deployed() -> None:
+    write("repo", {"c/ks.yaml": git_source() + flux("a", "app"), "app/ks.yaml": flux("b", "gone")})
+    write("repo", {"archive/ks.yaml": flux("c", "gone")})
+    found = {each.subject[-1]: each.invalid for each in scan("repo").unknowns}
+    assert found == {"b": True, "c": False}
+
+
 def test_random_values_of_a_chart_are_variables() -> None:
     write(
         "repo", chart(template=policy("'a{{ randAlpha 20 | lower }}', namespace: {{ .Release.Namespace }}"))
