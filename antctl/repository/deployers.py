@@ -155,12 +155,9 @@ class Deployment:
         subject, kind = subject_of(self.document), self.document["kind"]
         found = [each for target in targets for each in self.candidates(target)]
         inputs = tuple(map(deciding, (self.document, *found)))
-        # `essence` takes the tag of a source for that of an image.
-        refs = [mapping(each, "spec", "ref") for each in inputs]
-        versions = [ref for ref in refs if ref.keys() & {"tag", "digest"}]
         paths = list(digests.deployed_paths(self.checkout, json.dumps(local, default=str)))
         # Without a digest, a cluster's copies of the inputs show whether anything changes.
-        digest = digests.of_paths(self.checkout, paths, versions) if paths or versions else ""
+        digest = digests.of_paths(self.checkout, paths) if paths else ""
         remedy = f"render it and name the output as a further path, then add --exclude '{kind}/*'"
         unknown = Unknown(
             subject, f"{subject} {reason}", remedy, inputs=inputs, digest=digest, source=self.source

@@ -94,8 +94,7 @@ def _content(file: Path) -> tuple[str, object]:
 
 
 def _summary(documents: list[Any]) -> object:
-    versions = [each["spec"].get("ref") for each in documents if _is_flux(each)]  # their tags are no images
-    return [of_values(list(map(_without_scheduling, documents))), versions]
+    return of_values(list(map(_without_scheduling, documents)))
 
 
 def _is_flux(document: Any) -> bool:

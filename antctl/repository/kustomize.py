@@ -30,6 +30,7 @@ __all__ = ["KUSTOMIZATIONS", "build", "check_standalone", "file_in", "inputs", "
 KUSTOMIZE_SECONDS: Final = tools.SECONDS
 # kubectl comes first: it applies with its built-in kustomize, and another version may build other objects.
 _COMMANDS: Final = (("kubectl", "kustomize"), ("kustomize", "build"))
+_UNRESTRICTED: Final = ("--load-restrictor=LoadRestrictionsNone",)
 _ORIGIN: Final = "config.kubernetes.io/origin"
 
 
@@ -62,7 +63,7 @@ def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> O
     output = Output(files={real(file)} if file else set())
     command: tuple[str, ...] = next((each for each in _COMMANDS if shutil.which(each[0])), ())
     failure, invalid = f"{shown} is a kustomization: put kustomize or kubectl into PATH to build it", False
-    options = () if edits is None else ("--load-restrictor=LoadRestrictionsNone",)
+    options = () if edits is None else _UNRESTRICTED
     for checked in (False, True):  # parsing every file takes time, so it is done only after a failure
         stage = None
         try:
@@ -72,6 +73,11 @@ def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> O
                 break
             built = _run(checkout, (*command, *options), stage)
         except (ToolError, UserFileError, OSError) as error:
+            if edits is None and "is not in or below" in str(error):
+                # Flux allows such files, and the Kustomization that deploys an entry point may be elsewhere.
+                relaxed = render(checkout, folder, {})
+                if any(".toolkit.fluxcd.io/" in str(each["apiVersion"]) for _, each in relaxed.manifests):
+                    return relaxed
             remedy = f"correct {checkout.shown(file or folder)}, or build it yourself and name the output"
             failure = f"`{' '.join(command or _COMMANDS[0])} {shown}` failed: {error}; {remedy} (- for stdin)"
             invalid = getattr(error, "invalid", stage is None) and (stage is None or stage.is_complete)

@@ -34,6 +34,9 @@ WORKLOADS: Final = {
     **dict.fromkeys(("Job", "CronJob"), "batch/v1"),
     "ReplicationController": "v1",
 }
+_POD_FIELDS: Final = frozenset(
+    {"labels", "ports", "replicas", "hostNetwork", "nodeName", "serviceAccount", "serviceAccountName"}
+)
 _KINDS_IN_NOTE: Final = 8
 _EXTERNAL_NODE: Final = "ExternalNode", externalnodes.API_VERSION
 _COMPARED: Final = [
@@ -123,18 +126,38 @@ def _conflict(definitions: Sequence[Entry]) -> Unknown | None:
     inputs = tuple(each.document for each in definitions)
     if found := next(filter(None, (alternatives(first, each) for each in others)), None):
         return found._replace(inputs=inputs, digest=repr(sorted(map(_subfolder, definitions))))
-    meaning = essence(first.document)
+    meaning = _meaning(first)
     for each in others:
-        if essence(each.document) != meaning:
+        if _meaning(each) != meaning:
+            deployers = [name for one in (each, first) if (name := deployer_of(one))]
             return Unknown(
                 subject_of(each.document),
-                f"{each} is also defined, differently, in {place(first.source)}",
+                f"{each} is also defined, differently, in {place(first.source)}"
+                + (f" (deployed by {' and '.join(deployers)})" if deployers else ""),
                 "remove one, or name only the file or kustomize overlay that you apply",
                 namespace=each.identity[2] if each.kind is NAMESPACES else each.identity[1],
                 inputs=inputs,
                 invalid=True,
             )
     return None
+
+
+def _meaning(entry: Entry) -> object:
+    """Return a value that is equal for definitions that allow the same connections."""
+
+    def of_pods(value: Any) -> Iterator[object]:
+        for name, each in (
+            sorted(value.items(), key=lambda item: str(item[0])) if isinstance(value, dict) else ()
+        ):
+            yield from [(name, each)] if name in _POD_FIELDS else of_pods(each)
+        for each in value if isinstance(value, list) else ():
+            yield from of_pods(each)
+
+    return essence(entry.document) if entry.kind else list(of_pods(entry.document.get("spec")))
+
+
+def deployer_of(entry: Entry) -> str:
+    return entry.source.deployer if isinstance(entry.source, Source) else ""
 
 
 def alternatives(first: Entry, second: Entry) -> Unknown | None:

@@ -19,6 +19,9 @@ from runtime.text import abbreviate
 MAX_LISTED: Final = 10  # unknowns with the same remedy; invalid input is always listed in full
 VARIABLE: Final = re.compile(r"\$\{(\w+)")
 _IMAGE_FIELD: Final = re.compile(r"tag|digest|(image|.*Image)(s|Name|Tag|Digest)?")
+_WITHOUT_IMAGES: Final = re.compile(
+    r".*(labels|selector)|ref", re.IGNORECASE
+)  # the tag of a ref is a version
 _QUANTITIES: Final = frozenset({"limits", "requests"})
 
 
@@ -139,7 +142,7 @@ def _without_images(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
     return {
-        name: each if str(name).lower().endswith(("labels", "selector")) else _without_images(each)
+        name: each if _WITHOUT_IMAGES.fullmatch(str(name)) else _without_images(each)
         for name, each in value.items()
         if not _is_image_or_size(name, each)
     }

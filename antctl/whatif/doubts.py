@@ -11,7 +11,7 @@ from typing import Any, Final
 from antctl.api.session import Session
 from antctl.repository import cluster
 from antctl.repository.kinds import TIERS, WORDS
-from antctl.repository.manifests import Entry
+from antctl.repository.manifests import Entry, deployer_of
 from antctl.repository.state import Key, State
 from antctl.repository.unknowns import Hides, Unknown, subject_of
 from computation.reachability.members import OTHER_NAMESPACE
@@ -42,6 +42,16 @@ def between_checkouts(
             remedy = "leave it out with --exclude, or give what is deployed now to --from"
             changing.append(Unknown(each.subject, text, remedy, source=each.source))
     return changing, unchanged
+
+
+def orphaned(now: State, entries: Sequence[Entry]) -> Iterator[Unknown]:
+    """Yield the objects whose files remain although the change removes the last object that deploys any."""
+    if not any(map(deployer_of, entries)):
+        for entry in entries:
+            if deployer := deployer_of(now.entries.get(entry.identity, entry)):
+                subject = subject_of(entry.document)
+                remedy = "delete it too, or leave it out of --from and -f if you apply it in another way"
+                yield Unknown(subject, f"{subject} was deployed by {deployer}", remedy, source=entry.source)
 
 
 def against_cluster(

@@ -24,6 +24,7 @@ from computation.whatif.findings import NOTE, OUT_OF_SCOPE, UNCERTAIN, Finding, 
 from computation.whatif.report import Report, report
 from computation.whatif.services import Rerouted
 from computation.whatif.validation import NAMESPACE
+from runtime.text import abbreviate
 
 
 class Request(NamedTuple):
@@ -95,6 +96,7 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
     incoming += then.unknowns
     if request.origin:
         changing, then.unknowns = doubts.between_checkouts(present, incoming, entries, request.pruning)
+        changing += doubts.orphaned(now, entries) if request.pruning else ()
     else:
         changing, then.unknowns = doubts.against_cluster(session, incoming, namespace, request.replacing), []
     then.unknowns += (each for each in changing if each.invalid)
@@ -114,12 +116,10 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
     if not request.origin:
         usage.mark(session, found, now, then)
     notes += now.notes + then.notes + [each.message for each in found.findings]
-    if ignored := len(
-        {each.subject for each in (*incoming, *then.unknowns)} - {each.subject for each in unknowns}
-    ):
-        notes.append(
-            f"files and objects that are not understood, but that the change does not affect: {ignored}"
-        )
+    listed = {each.subject for each in unknowns}
+    others = sorted((*incoming, *then.unknowns), key=lambda each: not each.invalid)
+    if ignored := list(dict.fromkeys(each.subject for each in others if each.subject not in listed)):
+        notes.append(f"not understood, but not affected by the change: {abbreviate(ignored, 3)}")
     return Outcome(found, list(dict.fromkeys(notes)), unknowns)
 
 

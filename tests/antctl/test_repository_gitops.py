@@ -565,3 +565,17 @@ def test_a_missing_program_is_unknown_but_not_invalid(monkeypatch: pytest.Monkey
     found = scan("repo")
     assert subjects(found) == ["chart", "k/kustomization.yaml"]
     assert not any(each.invalid for each in found.unknowns)
+
+
+def test_removing_the_last_kustomization_does_not_pass(capsys: pytest.CaptureFixture[str]) -> None:
+    write("old", {"cluster/apps.yaml": flux("apps", "./apps"), "apps/p.yaml": policy("p")})
+    write("new", {"apps/p.yaml": policy("p")})
+    assert main.run(["antctl", "what-if", "--from", "old", "-f", "new", "--prune"]) == 1
+    assert "was deployed by Kustomization/flux-system/apps" in capsys.readouterr().err
+
+
+def test_an_entry_point_of_flux_may_list_files_of_other_folders() -> None:
+    files = {"cluster/kustomization.yaml": "resources: [../base/a.yaml]", "apps/p.yaml": policy("p")}
+    assert names(scan(write("flux", files | {"base/a.yaml": flux("apps", "./apps")}))) == ["p"]
+    (unknown,) = scan(write("kubectl", files | {"base/a.yaml": policy("q")}) + "/cluster").unknowns
+    assert unknown.invalid

@@ -115,7 +115,7 @@ def test_two_paths_that_define_one_object_differently(antctl):
     folders = {
         "a": APPS + ONLY_WEB,
         "b": ONLY_WEB.replace("app: web", "app: job"),
-        "c": APPS.replace(": x", ": y"),
+        "c": APPS.replace(": x", ": y, args: [z]"),
     }
     code, _, err = antctl("lint --from a --from b", **folders)
     assert (code, "is also defined, differently, in a/all.yaml" in err) == (1, True)
