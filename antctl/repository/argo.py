@@ -86,7 +86,8 @@ def claims(deployment: Deployment) -> Iterator[tuple[str, str]]:
         for name in items(mapping(source, "helm").get("valueFiles")):
             ref, _, path = str(name).partition("/")
             yield from [(urls[ref], path)] if ref in urls else []
-    for git in (mapping(each, "git") for each in items(deployment.spec.get("generators"))):
+    generators = map(mapping, items(deployment.spec.get("generators")))
+    for git in (mapping(each, "git") for one in generators for each in _combined(one) or [one]):
         yield from ((str(git.get("repoURL")), _fixed_part(each)) for each in items(git.get("directories")))
 
 
@@ -210,18 +211,31 @@ def _matches(name: str, pattern: str) -> bool:
     return fnmatchcase(name, pattern)
 
 
+def _combined(generator: Document) -> list[Document]:
+    """Return the generators of a matrix."""
+    matrix = mapping(generator, "matrix")
+    return list(map(mapping, items(matrix["generators"]))) if matrix.keys() == {"generators"} else []
+
+
 def _generate(deployment: Deployment, generator: Document) -> Iterator[Document]:
     """Yield the parameters of each Application."""
     listed, git = mapping(generator, "list"), mapping(generator, "git")
     if len(generator) == 1 and listed.keys() == {"elements"}:
         yield from map(mapping, items(listed["elements"]))
         return
+    if len(generator) == 1 and len(pair := _combined(generator)) == 2:
+        for first in _generate(deployment, pair[0]):  # whose values win, and the second may use them
+            second = _filled(pair[1], first) if "values" not in mapping(pair[1], "git") else pair[1]
+            yield from (merged(each, first) for each in _generate(deployment, second))
+        return
     if (
         len(generator) > 1
         or "directories" not in git
         or git.keys() & {"template", "files", "pathParamPrefix"}
     ):
-        raise _UnsupportedError("has a generator other than a plain list or git directories")
+        raise _UnsupportedError(
+            "has a generator other than a plain list, git directories or a matrix of them"
+        )
     included: set[str] = set()
     excluded: set[str] = set()
     for each in map(mapping, items(git["directories"])):

@@ -79,6 +79,8 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
         now = local.of_namespace(session, scope)
     # The change is not to blame for the errors of the present state, and may repair them.
     present, now.unknowns, now.sources = now.unknowns, [], {}
+    if request.pruning:  # -f is the whole repository, so these would repeat its notes
+        now.notes = []
     now.inherited, now.drafts, now.settings = now.drafts, set(), settings
     then = changed(
         now,

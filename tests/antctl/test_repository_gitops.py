@@ -579,3 +579,15 @@ def test_an_entry_point_of_flux_may_list_files_of_other_folders() -> None:
     assert names(scan(write("flux", files | {"base/a.yaml": flux("apps", "./apps")}))) == ["p"]
     (unknown,) = scan(write("kubectl", files | {"base/a.yaml": policy("q")}) + "/cluster").unknowns
     assert unknown.invalid
+
+
+def test_a_matrix_combines_two_generators() -> None:
+    teams = "{list: {elements: [{team: a}, {team: b}]}}"
+    folders = f"{{git: {{repoURL: '{URL}', directories: [{{path: 'apps/{{{{team}}}}/*'}}]}}}}"
+    source = f"source: {{repoURL: '{URL}', path: '{{{{path}}}}'}}, destination: {{namespace: '{{{{team}}}}'}}"
+    template = f"{{metadata: {{name: '{{{{team}}}}-{{{{path.basename}}}}'}}, spec: {{{source}}}}}"
+    spec = f"spec: {{generators: [{{matrix: {{generators: [{teams}, {folders}]}}}}], template: {template}}}"
+    files = {f"apps/{path}/p.yaml": policy(path[-1]) for path in ("a/x", "a/w", "b/z")}
+    files["root/set.yaml"] = document("argoproj.io/v1alpha1", "ApplicationSet", "all", spec)
+    found = scan(write("repo", files))
+    assert (names(found), found.unknowns) == (["a/w", "a/x", "b/z"], [])
