@@ -107,6 +107,5 @@ def _run_on_manifests(
     notes = [*review["status"].get("paths", [{}])[0].get("steps", ()), *notes]
     document = {**review, "notes": notes} | unknowns.document(doubts)
     text = write(document, form, lambda _: printing.explanation(review, names[1], {}, notes))
-    if doubts:
-        raise CommandError(unknowns.notice(doubts), text)
+    reading.check(text, False, doubts)
     return text

@@ -90,5 +90,6 @@ def run(
     else:
         document = printing.document(found) | unknowns.document(doubts)
         text = write(document, output, lambda _: printing.text(found))
-    reading.finish(text, bool(found.findings), doubts)
+    reading.check(text, bool(found.findings), doubts)
+    click.echo(text, nl=False)
     return found.findings

@@ -73,15 +73,14 @@ def print_notes(notes: Iterable[str]) -> None:
         click.echo(f"({inline(note)})", err=True)
 
 
-def finish(output: str, found: bool, unknowns: Sequence[Unknown]) -> None:
-    """Print a command's output, and the unknowns that could alter it.
+def check(output: str, found: bool, unknowns: Sequence[Unknown]) -> None:
+    """Raise CommandError, with a command's output, if unknowns could alter it.
 
-    Raises CommandError if there are any, unless the command has ``found`` something and exits with 2 anyway.
+    If the command has ``found`` something and exits with 2 anyway, only print a warning.
     """
     from antctl.repository.unknowns import notice
 
     if unknowns and not found:
         raise CommandError(notice(unknowns), output)
-    click.echo(output, nl=False)
     if unknowns:
         click.echo(f"Warning: {notice(unknowns)}", err=True)

@@ -98,5 +98,6 @@ def run(
         document = printing.document(results, notes) | unknowns.document(listed)
         text = write(document, output, lambda _: printing.table(results))
     statuses = {each.status for each in results}
-    reading.finish(text, FAILED in statuses, listed)
+    reading.check(text, FAILED in statuses, listed)
+    click.echo(text, nl=False)
     return 2 if FAILED in statuses else 1 if UNKNOWN in statuses else 0

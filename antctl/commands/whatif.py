@@ -119,9 +119,9 @@ def run(
     from antctl.whatif.preview import Request, evaluate
 
     request = Request(filename, delete, label, enforce, origin, namespace, replace, pods_only, prune)
-    found, notes, doubts = evaluate(session, request, reading.settings(**options))
+    found, notes, doubts, is_reliable = evaluate(session, request, reading.settings(**options))
     reading.print_notes(notes if output == "table" else ())
-    reading.finish("", True, doubts)
     document = printing.changes_document(found.changes, found.pods, notes) | unknowns.document(doubts)
     text = write(document, output, lambda _: printing.changes_table(found.changes, found.pods))
+    reading.check(text, is_reliable, doubts)
     return text, bool(found.changes)

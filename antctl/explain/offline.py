@@ -16,7 +16,7 @@ from antctl.explain.local import DIRECTIONS, Path, Place
 from antctl.repository import references
 from antctl.repository.kinds import NAMESPACES, PODS, WORDS
 from antctl.repository.state import State
-from antctl.repository.unknowns import Hides, Unknown
+from antctl.repository.unknowns import Unknown
 from apis.addresses import to_bytes
 from apis.kubernetes.services import Service
 from apis.labels import from_label_selector
@@ -34,6 +34,7 @@ LIMITS: Final = (
     "computed from manifests: the addresses that a cluster assigns and its source NAT are not known, "
     "and Egresses are not evaluated"
 )
+_SUPPLY: Final = "give --pod-cidr or the missing manifests, or ask a cluster"
 
 
 def review(
@@ -61,7 +62,14 @@ def review(
     spec, status = explainer.answer(source, target, protocol)
     if found := explainer.doubts(source, target, status["verdict"]):
         status.update(verdict=UNKNOWN, reason="it depends on input that is not understood")
-        (doubts if doubts is not None else []).extend(found)
+    elif status["verdict"] == UNKNOWN:
+        reasons = (status[way]["reason"] for way in DIRECTIONS if status[way]["verdict"] == UNKNOWN)
+        found = [
+            Unknown(f"{source.title} → {target.title}", each, _SUPPLY * bool(target.members))
+            for each in reasons
+        ]
+    if doubts is not None:
+        doubts += found
     if resolver.warnings:
         status.setdefault("warnings", []).extend(sorted(resolver.warnings))
     if target.service:
@@ -87,9 +95,7 @@ class _Explainer:
         known = [*self._state.unknowns, *references.unresolved(self._state, self._snapshot)]
         if target.service and not target.members:
             home = target.service.key[0]
-            return [
-                each for each in known if each.hides is not Hides.NOTHING and each.namespace in ("", home)
-            ]
+            return [each for each in known if each.hides_objects and each.namespace in ("", home)]
         found = [each for each in known if each.concerns(*ends)]
         return found + [
             references.unlabeled(name, "policies select Namespaces by label")

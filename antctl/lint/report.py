@@ -119,7 +119,7 @@ def _context(state: State, keys: dict[ObjectKey, Key]) -> Context:
             elif stored := state.document(identity):
                 manifests[key] = merge.last_applied(stored)
     unread = frozenset(each.namespace for each in state.unknowns if each.hides is Hides.ANYTHING)
-    return Context(services, state.settings.service_ranges, manifests, unread)
+    return Context(services, state.settings.service_ranges, manifests, unread, state.settings.pod_ranges)
 
 
 def _ignored(state: State, key: Key) -> list[str]:

@@ -38,7 +38,9 @@ def follow_application(deployment: Deployment) -> None:
     for source in _sources(spec):
         try:
             if "path" in source or "chart" in source or "ref" not in source:
-                deployment.add(_read_source(deployment, source, namespace), namespace)
+                output = _read_source(deployment, source, namespace)
+                output.manifests = [each for each in output.manifests if not _is_skipped(each[1])]
+                deployment.add(output, namespace)
         except _UnsupportedError as error:
             reason = str(error)
             options = mapping(source, "helm")
@@ -89,6 +91,10 @@ def claims(deployment: Deployment) -> Iterator[tuple[str, str]]:
     generators = map(mapping, items(deployment.spec.get("generators")))
     for git in (mapping(each, "git") for one in generators for each in _combined(one) or [one]):
         yield from ((str(git.get("repoURL")), _fixed_part(each)) for each in items(git.get("directories")))
+
+
+def _is_skipped(document: Document) -> bool:
+    return mapping(document, "metadata", "annotations").get("argocd.argoproj.io/hook") == "Skip"
 
 
 def _sources(spec: Document) -> list[Document]:

@@ -39,7 +39,9 @@ class Checkout:
         self._assumed: set[str] = set()
         self.excluded: set[str] = set()
         self.notes: set[str] = set()
-        self.value_files: dict[Path, object] | None = None  # a cache for `digests`
+        # Caches for `digests`.
+        self.value_files: dict[Path, object] | None = None
+        self.summaries: dict[tuple[Path, Path], tuple[object, list[Path], bool]] = {}
 
     def shown(self, path: Path) -> str:
         """Return a path for a message. It starts as the user wrote it."""

@@ -16,7 +16,7 @@ from antctl.repository import digests, files
 from antctl.repository.checkout import DEFAULT_BRANCHES, Checkout
 from antctl.repository.outputs import Output, mapping
 from antctl.repository.sources import Source
-from antctl.repository.unknowns import Unknown, essence, fingerprint, subject_of
+from antctl.repository.unknowns import SUBJECT, Unknown, essence, fingerprint, subject_of
 from antctl.repository.variables import Variables
 from runtime import userfiles
 from runtime.manifestfiles import Document
@@ -43,6 +43,10 @@ _GENERATED_SUFFIX: Final = re.compile(r"-[245-9bcdfghkmt]{10}$")
 def reference(document: Document) -> Reference:
     metadata = mapping(document, "metadata")
     return str(document["kind"]), str(metadata.get("namespace") or ""), str(metadata.get("name") or "")
+
+
+def lacks_namespace(document: Document) -> bool:
+    return not (reference(document)[1] or _CLUSTER_SCOPED.fullmatch(str(document["kind"])))
 
 
 class Catalog:
@@ -130,11 +134,7 @@ class Deployment:
         """Deploy objects, with a default Namespace and further labels."""
         for index, (source, each) in enumerate(output.manifests):
             metadata = dict(mapping(each, "metadata"))
-            if (
-                namespace
-                and not metadata.get("namespace")
-                and not _CLUSTER_SCOPED.fullmatch(str(each["kind"]))
-            ):
+            if namespace and lacks_namespace(each):
                 metadata["namespace"] = namespace
             if labels:
                 metadata["labels"] = mapping(metadata, "labels") | labels
@@ -152,13 +152,13 @@ class Deployment:
 
         It depends on the objects ``targets``, and on those paths in ``local`` that exist in this repository.
         """
-        subject, kind = subject_of(self.document), self.document["kind"]
+        subject = subject_of(self.document)
         found = [each for target in targets for each in self.candidates(target)]
         inputs = tuple(map(deciding, (self.document, *found)))
         paths = list(digests.deployed_paths(self.checkout, json.dumps(local, default=str)))
         # Without a digest, a cluster's copies of the inputs show whether anything changes.
         digest = digests.of_paths(self.checkout, paths) if paths else ""
-        remedy = f"render it and name the output as a further path, then add --exclude '{kind}/*'"
+        remedy = f"render it and name the output as a further path, then add --exclude {SUBJECT}"
         unknown = Unknown(
             subject, f"{subject} {reason}", remedy, inputs=inputs, digest=digest, source=self.source
         )

@@ -10,7 +10,7 @@ from antctl.repository.checkout import Checkout
 from antctl.repository.deployers import Catalog, Deployment, reference
 from antctl.repository.outputs import Output, items, mapping
 from antctl.repository.sources import Source
-from antctl.repository.unknowns import fingerprint, subject_of
+from antctl.repository.unknowns import Hides, Unknown, fingerprint, subject_of
 from antctl.repository.variables import Variables
 from runtime.manifestfiles import Document
 
@@ -49,6 +49,12 @@ def _follower(document: Document) -> Callable[[Deployment], None] | None:
 def is_entry(document: Document) -> bool:
     """Return whether an object may deploy a folder of manifests."""
     return _follower(document) in (flux.follow_kustomization, argo.follow_application, argo.follow_set)
+
+
+def _overridden(name: str, value: str) -> Unknown:
+    text = f"--var replaces the value that the repository gives to {name}"
+    remedy = "write the value into both checkouts, or accept it with --exclude KIND/NAMESPACE/NAME"
+    return Unknown(f"Variable/{name}", text, remedy, Hides.CHANGES, digest=fingerprint(value))
 
 
 class Result(NamedTuple):
@@ -154,14 +160,16 @@ class Deployer:
                 follow(deployment)
         except (OSError, TypeError, ValueError) as error:  # fields of any type come from the repository
             deployment.give_up(f"cannot be followed: {error}", local=deployment.spec)
-        if self._checkout.excludes(subject_of(document)):
-            deployment.output = Output(files=deployment.output.files)
         return deployment
 
     def _prepare(self, output: Output, variables: Variables, subfolder: str, deployer: str = "") -> Output:
         """Return objects with their variables and their place, and with unknowns for the encrypted ones."""
-        variables = variables._replace(values={**variables.values, **self._checkout.settings.variables})
+        given = self._checkout.settings.variables
         result = files.without_encrypted(output.manifests)
+        result.unknowns += (
+            _overridden(name, variables.values[name]) for name in given if name in variables.values
+        )
+        variables = variables._replace(values={**variables.values, **given})
         result.manifests = [
             (Source(source, source.locate, subfolder or source.subfolder, deployer), variables.apply(each))
             for source, each in result.manifests

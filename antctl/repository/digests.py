@@ -38,20 +38,26 @@ def of_paths(checkout: Checkout, paths: Iterable[Path], *more: object) -> str:
     while pending:
         if (path := Path(os.path.normpath(pending.pop()))) in found or _PROSE.fullmatch(path.name):
             continue
-        found[path] = None
-        if not checkout.contains(path):
-            found[path] = os.path.islink(path) and os.readlink(path)
-        elif os.path.isdir(path):
-            pending += (each for each in checkout.walk(path) if not checkout.excludes(each))
-        else:
-            text, found[path] = _content(path)
-            pending += _referred(checkout, path, text)
-            needs_values = needs_values or bool(_VALUES_FROM.search(text))
+        if (key := (checkout.root, path)) not in checkout.summaries:  # many digests share their files
+            checkout.summaries[key] = _summarize(checkout, path)
+        found[path], referred, uses_values = checkout.summaries[key]
+        pending += referred
+        needs_values |= uses_values
     if needs_values:
         if checkout.value_files is None:
             checkout.value_files = _value_files(checkout)
         found |= checkout.value_files
     return fingerprint([{checkout.subject(path): each for path, each in found.items() if each}, *more])
+
+
+def _summarize(checkout: Checkout, path: Path) -> tuple[object, list[Path], bool]:
+    """Return a path's content, the paths that it holds or refers to, and whether it takes Flux's values."""
+    if not checkout.contains(path):
+        return os.path.islink(path) and os.readlink(path), [], False
+    if os.path.isdir(path):
+        return None, [each for each in checkout.walk(path) if not checkout.excludes(each)], False
+    text, content = _content(path)
+    return content, list(_referred(checkout, path, text)), bool(_VALUES_FROM.search(text))
 
 
 def of_files(checkout: Checkout, files: Iterable[Path], *more: object) -> str:
@@ -121,10 +127,12 @@ def _referred(checkout: Checkout, file: Path, text: str) -> Iterator[Path]:
     if _DEPLOYER.search(text):
         yield from deployed_paths(checkout, text)
     if file.suffix not in manifestfiles.ENDINGS or "../" in text or file.name.startswith("helmfile"):
-        for name in _RELATIVE_PATH.findall(text):  # imports, values files, local charts and modules
-            path = real(file.parent / name)
-            if not file.is_relative_to(path) and path.is_relative_to(checkout.root) and os.path.exists(path):
-                yield path
+        folder = str(file.parent)
+        for name in set(_RELATIVE_PATH.findall(text)):  # imports, values files, local charts and modules
+            if os.path.exists(os.path.join(folder, name)):
+                path = real(file.parent / name)
+                if not file.is_relative_to(path) and path.is_relative_to(checkout.root):
+                    yield path
 
 
 def _value_files(checkout: Checkout) -> dict[Path, object]:

@@ -169,13 +169,12 @@ def alternatives(first: Entry, second: Entry) -> Unknown | None:
     if len({_subfolder(first), _subfolder(second)} - {""}) < 2 or first.kind is NAMESPACES:
         return None
     subject = subject_of(second.document)
-    return Unknown(
-        subject,
-        f"{subject} is built by both {first.source} and {second.source}",
-        "name the kustomization or cluster that you apply instead of the folder above it",
-        invalid=True,
-        source=second.source,
-    )
+    text = f"{subject} is built by both {first.source} and {second.source}"
+    remedy = "name the kustomization that you apply instead of the folder above it"
+    if deployer_of(first) or deployer_of(second):
+        text = f"{subject} is deployed by both {_subfolder(first)} and {_subfolder(second)}"
+        remedy = "name the folder of one cluster, and check a move to another cluster or @branch separately"
+    return Unknown(subject, text, remedy, invalid=True, source=second.source)
 
 
 def check_same_kustomization(first: Entry, second: Entry) -> None:

@@ -48,11 +48,13 @@ def hidden_by(source: str, document: Document) -> Unknown | None:
         repr([kind, document.get("spec")])
     ):
         text = "may create policies"
-        remedy = "add what it creates with --from, and leave it out with --exclude KIND/NAMESPACE/NAME"
+        remedy = "name what it creates as a further path, and leave it out with --exclude KIND/NAMESPACE/NAME"
         hides, namespace = Hides.ANYTHING, ""
     elif kind in _ACTIVE_KINDS or not (_PASSIVE_GROUPS.fullmatch(group) or _PASSIVE_KINDS.fullmatch(kind)):
         text = "may create Pods"
-        remedy = "add its Pods, if any, with --from, and leave it out with --exclude KIND/NAMESPACE/NAME"
+        remedy = (
+            "name its Pods, if any, as a further path, and leave it out with --exclude KIND/NAMESPACE/NAME"
+        )
         hides, namespace = Hides.PODS, str(metadata.get("namespace") or "")
     else:
         return None

@@ -12,13 +12,13 @@ from typing import Final, NamedTuple
 from antctl.errors import CommandError
 from antctl.repository import entrypoints, files, kustomize, units
 from antctl.repository.checkout import Checkout, real
-from antctl.repository.deployers import Catalog
+from antctl.repository.deployers import Catalog, lacks_namespace
 from antctl.repository.deploying import Deployer
 from antctl.repository.kustomize import KUSTOMIZATIONS, KUSTOMIZE_SECONDS
 from antctl.repository.outputs import Output
 from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.units import Unit
-from antctl.repository.unknowns import Unknown, fingerprint, listing, refuse_invalid
+from antctl.repository.unknowns import Unknown, fingerprint, listing, refuse_invalid, subject_of
 from runtime import userfiles
 from runtime.manifestfiles import Document
 from runtime.text import abbreviate
@@ -42,12 +42,14 @@ def scan(paths: Sequence[str], settings: Settings, notes: list[str]) -> Contents
     """Read files, folders and stdin ("-"). Raises CommandError only for a path that is missing or empty."""
     inputs = [_Input(path, settings) for path in paths]
     present = Catalog(each for one in inputs for each in _documents(one.units))
-    output = Output()
-    for one in inputs:
-        output.add(one.deploy(present, [each for each in inputs if each is not one]))
+    outputs = [one.deploy(present, [each for each in inputs if each is not one]) for one in inputs]
+    output = Output().add(*outputs)
     unknowns = {(each.version, each.source, each.text): each for each in output.unknowns}
     excluded = {each.subject for each in unknowns.values() if settings.excludes(each.subject)}
     kept = [each for each in unknowns.values() if each.subject not in excluded]
+    if any(each.inputs and each.subject in excluded for each in unknowns.values()):
+        # A remote chart is left out, so the other paths may be its rendered objects.
+        kept += (each for one in outputs if not one.unknowns for each in _without_namespace(one))
     notes += dict.fromkeys(note for one in inputs for note in one.notes(output.files))
     if excluded := excluded.union(*(one.checkout.excluded for one in inputs)):
         notes.append(f"excluded {abbreviate(sorted(excluded), _NAMED_IN_NOTE)}")
@@ -65,6 +67,15 @@ def read(path: str, notes: list[str] | None = None) -> list[Manifest]:
         raise CommandError(listing(unknowns))
     notes += listing(unknowns).splitlines()
     return manifests
+
+
+def _without_namespace(output: Output) -> Iterator[Unknown]:
+    """Yield an unknown for each object of Helm's that would be placed in the default Namespace."""
+    remedy = "`helm template` adds none, so list its output in a kustomization that sets `namespace`"
+    for source, each in output.manifests:
+        if not source.deployer and lacks_namespace(each) and files.matters(each["kind"]):
+            subject = subject_of(each)
+            yield Unknown(subject, f"{subject} has no Namespace", remedy, inputs=(each,), source=source)
 
 
 def _documents(found: Sequence[Unit]) -> Iterator[Document]:

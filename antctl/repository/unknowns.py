@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 from hashlib import sha256
@@ -17,6 +18,7 @@ from runtime.manifestfiles import Document
 from runtime.text import abbreviate
 
 MAX_LISTED: Final = 10  # unknowns with the same remedy; invalid input is always listed in full
+SUBJECT: Final = "KIND/NAMESPACE/NAME"  # stands for it in a remedy
 VARIABLE: Final = re.compile(r"\$\{(\w+)")
 _IMAGE_FIELD: Final = re.compile(r"tag|digest|(image|.*Image)(s|Name|Tag|Digest)?")
 _WITHOUT_IMAGES: Final = re.compile(
@@ -32,6 +34,7 @@ class Hides(Enum):
     """What an unknown may add to a cluster."""
 
     NOTHING = "nothing"
+    CHANGES = "only the difference between two checkouts"
     PODS = "Pods"
     ANYTHING = "anything"
 
@@ -65,7 +68,12 @@ class Unknown(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        return ": ".join(filter(None, (self.located, self.remedy)))
+        remedy = self.remedy.replace(SUBJECT, shlex.quote(self.subject))
+        return ": ".join(filter(None, (self.located, remedy)))
+
+    @property
+    def hides_objects(self) -> bool:
+        return self.hides in (Hides.PODS, Hides.ANYTHING)
 
     def concerns(self, sources: Collection[Member], destinations: Collection[Member]) -> bool:
         """Return whether hidden policies could decide a connection between the members."""

@@ -35,7 +35,8 @@ _HOST_NETWORK: Final = (
     "and check their Nodes by CIDR"
 )
 _ENDPOINTS: Final = (
-    "the Service's endpoints are not known: name their addresses, or use antctl explain on a cluster"
+    "the Service's endpoints are not known: list the CIDRs that they are not in under 'except', "
+    "or use antctl explain on a cluster"
 )
 
 Doubts = dict[object, Unknown]  # by any key that tells them apart
@@ -68,7 +69,7 @@ def check(state: State, suite: Suite, namespace: str, doubts: Doubts | None = No
     except TooComplex as error:
         errors.append(f"{where}: {error}: simplify them, or check single connections with antctl explain")
     if errors:
-        hiding = [each for each in state.unknowns if each.hides is not Hides.NOTHING]
+        hiding = [each for each in state.unknowns if each.hides_objects]
         raise CommandError("\n".join([*map(inline, errors), *([notice(hiding)] if hiding else [])]))
     return results
 
@@ -186,9 +187,9 @@ class _Checker:
         If there are none, also return how the user can supply the value that decides.
         """
         source, destination, covered, certain = pair
-        by_name = not covered & UNNAMED
+        by_name, external = not covered & UNNAMED, covered <= self._catalog.external_services
         possible = covered.for_some(dimensions.is_label)
-        if not by_name:  # an unknown address may also be outside the expectation's CIDR
+        if not (by_name or external):  # an unknown address may also be outside the expectation's CIDR
             possible = possible.for_some(address_of(SOURCE, DESTINATION))
             possible &= self._addresses(source, destination)
 
@@ -205,7 +206,7 @@ class _Checker:
                 sorted({source.namespace, destination.namespace}.intersection(self._catalog.unlabeled))
             )
             return certain, f"the labels of Namespace {names} are not known: add its manifest with --from"
-        if covered <= self._catalog.external_services:
+        if external:
             endpoint = address_of(DESTINATION)
             if not (certain := regardless_of(lambda each: endpoint(each) or each == dimensions.PORT)):
                 return certain, _ENDPOINTS

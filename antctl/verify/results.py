@@ -62,7 +62,8 @@ def describe(catalog: Catalog, source: Member, destination: Member, broken: Conn
     """Return one of the connections, which are either all allowed or all denied."""
     model = catalog.model
     pod = catalog.state.objects[PODS, *destination[1:3]] if destination.is_known_pod else None
-    for protocol, port in (*(declared_ports(pod) if pod else ()), ("TCP", 80), ("TCP", None)):
+    usual_port = 443 if broken <= catalog.external_services else 80
+    for protocol, port in (*(declared_ports(pod) if pod else ()), ("TCP", usual_port), ("TCP", None)):
         broken = broken & dimensions.traffic(protocol, port) or broken
     narrowed, egress, ingress = model.witness(model.class_of[source], model.class_of[destination], broken)
     outside = SOURCE if source == OTHER_ADDRESSES else DESTINATION if destination == OTHER_ADDRESSES else ""

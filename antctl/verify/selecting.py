@@ -120,7 +120,7 @@ class Catalog:
         elif term.selector:
             parts = self._selected(term.selector, term, role, excepted)
         elif term.network and term.is_range:
-            parts = self._in_network(term.network, term, role)
+            parts = self._in_network(term.network, term, role, excepted)
         elif excepted and term.name.startswith("*"):
             parts = self._with_domain(term.name.lower(), role, excepted)
         else:
@@ -184,7 +184,7 @@ class Catalog:
             return pod_labels(self._snapshot.pods[member[1:3]])
         return self.state.objects[WORDS[member.kind.lower()], *member[1:3]].metadata.labels or {}
 
-    def _in_network(self, network: Net, term: Term, role: str) -> _Parts:
+    def _in_network(self, network: Net, term: Term, role: str, excepted: bool = False) -> _Parts:
         def overlaps(others: list[Net]) -> bool:
             return any(
                 v == network.version and a <= network.last and network.first <= b for v, a, b in others
@@ -194,7 +194,10 @@ class Catalog:
         if not network.is_everything and any(map(overlaps, (self._cidrs.get(POD, []), *pods))):
             self.state.notes.append(f"{term.location}: {term.name} does not include the Pods in that range")
         within = in_networks(role, [network])
-        yield OTHER_ADDRESSES, within if role == SOURCE or network.is_everything else within & _DIRECT
+        yield (
+            OTHER_ADDRESSES,
+            within if role == SOURCE or network.is_everything or excepted else within & _DIRECT,
+        )
         for each in self._machines:
             if not each.address or overlaps(self._addresses[each]):
                 yield each, ALL if each.address else within

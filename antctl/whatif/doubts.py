@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from antctl.api.session import Session
 from antctl.repository import cluster
-from antctl.repository.kinds import TIERS, WORDS
+from antctl.repository.kinds import PODS, TIERS, WORDS
 from antctl.repository.manifests import Entry, deployer_of
 from antctl.repository.state import Key, State
 from antctl.repository.unknowns import Hides, Unknown, subject_of
@@ -18,6 +18,7 @@ from computation.reachability.members import OTHER_NAMESPACE
 from computation.whatif.report import Report
 from computation.whatif.services import Rerouted
 
+_VERSIONS: Final = ("app.kubernetes.io/version", "helm.sh/chart")  # labels that change with an image
 _SERVICES: Final = WORDS["service"]
 
 
@@ -64,35 +65,39 @@ def against_cluster(
             cluster.is_applied(session, each, namespace, replacing=replacing) for each in unknown.inputs
         )
 
-    return [
-        each
-        for each in incoming
-        if (each.invalid or each.hides is not Hides.NOTHING) and not is_applied(each)
-    ]
+    return [each for each in incoming if (each.invalid or each.hides_objects) and not is_applied(each)]
 
 
 def edited(now: State, then: State) -> set[Key]:
-    """Return the objects that are new, deleted, or different in a way that a policy could notice."""
+    """Return the objects that are new, deleted, or different in a way that a hidden policy could notice."""
 
     def meaning(key: Key, value: Any) -> object:
         if value is None:
             return None
-        selectable = not (key[0].strict or key[0] in (TIERS, _SERVICES))
-        labels = value.metadata.labels or {} if selectable else getattr(value.metadata, "staged", False)
-        return labels, getattr(value, "spec", None), value.status if key[0] is WORDS["node"] else None
+        if key[0].strict or key[0] in (TIERS, _SERVICES):
+            return value.spec, getattr(value.metadata, "staged", False)
+        labels = {name: each for name, each in (value.metadata.labels or {}).items() if name not in _VERSIONS}
+        if key[0] is PODS:
+            spec = value.spec
+            return labels, spec.declared_ports(), spec.host_network, spec.service_account_name
+        return labels, getattr(value, "spec", None), getattr(value, "status", None)
 
     pairs = ((key, now.objects.get(key), then.objects.get(key)) for key in now.objects | then.objects)
     return {key for key, old, new in pairs if old is not new and meaning(key, old) != meaning(key, new)}
 
 
 def rerouted(now: State, then: State) -> list[Rerouted]:
-    """Return the Services that exist before and after the change, and lead to other Pods or ports."""
-    pairs = ((now.routing(key), then.routing(key)) for key in then.sources if key[0] is _SERVICES)
-    return [
-        (old, new)
-        for old, new in pairs
-        if old and new and (old.selector, set(old.routes)) != (new.selector, set(new.routes))
-    ]
+    """Return the present Services that the change deletes, or leads to other Pods or ports."""
+    keys = (
+        key for key in now.objects if key[0] is _SERVICES and (key in then.sources or key not in then.objects)
+    )
+    found = []
+    for key in keys:
+        if old := now.routing(key):
+            new = then.routing(key) or old._replace(routes=())
+            if (old.selector, set(old.routes)) != (new.selector, set(new.routes)):
+                found.append((old, new))
+    return found
 
 
 def for_team(then: State, services: Sequence[Rerouted]) -> Iterator[Unknown]:

@@ -47,6 +47,7 @@ class Outcome(NamedTuple):
     report: Report
     notes: list[str]
     unknowns: list[Unknown]
+    is_reliable: bool  # False if the change may have moved known objects into an unknown
 
 
 def preview(session: Session, request: Request) -> tuple[Report, list[str]]:
@@ -111,18 +112,25 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
     if request.pods_only:
         _keep_pods_only(found)
     if not found.changes and (reasons := [*unknowns, *_inconclusive(found, then, request, unknowns)]):
-        cause = "it edits input that is not understood" if changing else "that depends on what is not known"
+        edited = abbreviate(sorted(map(State.subject, doubts.edited(now, then))), 3)
+        cause = "input that is not understood" if changing else edited or "rules"
+        advice = "\nName a further path in both --from and -f." * request.pruning
         raise CommandError(
-            f"cannot tell whether the change opens or closes anything, because {cause}:\n{listing(reasons)}"
+            f"cannot tell whether the change to {cause} opens or closes anything:\n{listing(reasons)}{advice}"
         )
     if not request.origin:
         usage.mark(session, found, now, then)
     notes += now.notes + then.notes + [each.message for each in found.findings]
     listed = {each.subject for each in unknowns}
     others = sorted((*incoming, *then.unknowns), key=lambda each: not each.invalid)
-    if ignored := list(dict.fromkeys(each.subject for each in others if each.subject not in listed)):
+    if ignored := list(
+        dict.fromkeys(
+            each.subject for each in others if each.subject not in listed and each.hides is not Hides.CHANGES
+        )
+    ):
         notes.append(f"not understood, but not affected by the change: {abbreviate(ignored, 3)}")
-    return Outcome(found, list(dict.fromkeys(notes)), unknowns)
+    added = {id(each) for each in incoming if each.hides is Hides.ANYTHING}
+    return Outcome(found, list(dict.fromkeys(notes)), unknowns, added.isdisjoint(map(id, changing)))
 
 
 def compare(now: State, then: State) -> Report:

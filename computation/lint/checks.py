@@ -15,14 +15,14 @@ from computation.lint.podports import PodPorts
 from computation.lint.ports import PortCheck
 from computation.lint.selectors import unmatched
 from computation.lint.services import ServiceCheck
-from computation.reachability.building import Options, build
+from computation.reachability.building import Hints, Options, build
 from computation.reachability.snapshot import Snapshot
 
 
 def lint(snapshot: Snapshot, context: Context = NO_CONTEXT) -> list[Finding]:
     """Return all findings and notes. Raises TooComplex."""
     assume_future_namespaces(snapshot)
-    (model,) = build([snapshot], Options(stand_ins=[dns.SERVERS]))
+    (model,) = build([snapshot], Options(stand_ins=[dns.SERVERS]), Hints(pod_ranges=context.pod_ranges))
     found = conflicts(model)
     conflicting = {key for each in found for key in (each.key, *each.related)}
     found += Coverage(snapshot, model, conflicting).findings()

@@ -37,6 +37,7 @@ class Context(NamedTuple):
     service_ranges: Sequence[Net] = ()
     manifests: Mapping[ObjectKey, Mapping[str, Any]] = MappingProxyType({})
     unread: frozenset[str] = frozenset()
+    pod_ranges: tuple[Net, ...] = ()
 
 
 NO_CONTEXT: Final = Context()

@@ -87,7 +87,8 @@ class DNSCheck:
             pods = pod_keys(model.classes[subject])
             if not pods and all(self._specific.isdisjoint(rule.targets) for stage in rules for rule in stage):
                 continue  # a future Pod may bring its own policy
-            blocking = next(each.rule for each in decided if each.admits is not None)
+            # Earlier rules block only some of the addresses that the servers may have.
+            blocking = next(each.rule for each in reversed(decided) if each.admits is not None)
             excuse = self._excuse(subject, blocking)
             if excuse is None:
                 continue

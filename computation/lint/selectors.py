@@ -23,6 +23,7 @@ from computation.lint.spelling import Vocabulary
 from computation.pods import pod_labels
 from computation.reachability.members import ENTITY, NODE, POD
 from computation.reachability.peers import PeerSelector, label_text
+from computation.reachability.references import API_SERVICE
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.snapshot import NAME_LABEL, Snapshot
 from computation.reachability.standins import required_labels
@@ -43,7 +44,7 @@ def unmatched(snapshot: Snapshot) -> Iterator[Finding]:
                 field = path if len(path) > 1 or key[0] is Group else (*path, "podSelector")
                 yield Finding(Check.UNMATCHED_SELECTOR, key, field, *problem)
             for missing in specs.references(part, key[1]):
-                if missing not in snapshot.objects and missing[1:] != dns.SERVICE:
+                if missing not in snapshot.objects and missing not in (API_SERVICE, (Service, *dns.SERVICE)):
                     name = f"{missing[0].__name__} {missing[1]}/" if missing[1] else "ClusterGroup "
                     text = f"{name}{missing[2]} is not known: correct the name, or add the object"
                     yield Finding(Check.UNMATCHED_SELECTOR, key, path, text, is_note=missing[0] is Service)

@@ -122,7 +122,9 @@ VERDICTS = [
 
 @pytest.mark.parametrize(("words", "policies", "verdict"), VERDICTS, ids=[each[0] for each in VERDICTS])
 def test_verdicts(explain: Explain, words: str, policies: str, verdict: str) -> None:
-    assert explain(words, policies).splitlines()[0].endswith(f": {verdict}")
+    # A verdict that differs between known endpoints is a complete answer.
+    status = int(verdict == "Unknown" and "both" not in words)
+    assert explain(words, policies, status).splitlines()[0].endswith(f": {verdict}")
 
 
 def test_the_deciding_rule_has_its_file_and_line(explain: Explain) -> None:
@@ -153,7 +155,7 @@ def test_a_denial_has_advice_and_the_limits_of_manifests(explain: Explain) -> No
 def test_a_target_port_that_a_pod_does_not_declare_is_reported(
     explain: Explain, destination: str, warning: str
 ) -> None:
-    printed = " ".join(explain(f"web {destination}").split())
+    printed = " ".join(explain(f"web {destination}", status=int("misnamed" in destination)).split())
     assert warning in printed
     assert ("targetPort" in printed) == bool(warning)
 

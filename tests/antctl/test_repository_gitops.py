@@ -519,7 +519,7 @@ def test_a_removed_kustomization_does_not_pass() -> None:
     assert main.run(["antctl", "what-if", "--from", "old", "-f", "new", "--prune"]) != 0
 
 
-@pytest.mark.parametrize("pattern", ["app", "app/b.yaml", "app/kustomization.yaml", "Kustomization/*/a"])
+@pytest.mark.parametrize("pattern", ["app", "app/b.yaml", "app/kustomization.yaml"])
 def test_exclusions_apply_to_followed_paths(pattern: str) -> None:
     files = {"c/ks.yaml": flux("a", "app") + policy("c"), "app/kustomization.yaml": "resources: [b.yaml]"}
     write("repo", files | {"app/b.yaml": policy("b")})
@@ -591,3 +591,34 @@ def test_a_matrix_combines_two_generators() -> None:
     files["root/set.yaml"] = document("argoproj.io/v1alpha1", "ApplicationSet", "all", spec)
     found = scan(write("repo", files))
     assert (names(found), found.unknowns) == (["a/w", "a/x", "b/z"], [])
+
+
+def test_excluding_a_kind_of_deployer_keeps_what_it_deploys_from_this_repository() -> None:
+    elsewhere = flux("b", "remote", source="sourceRef: {kind: OCIRepository, name: other}")
+    write("repo", {"c/ks.yaml": flux("a", "app") + elsewhere, "app/p.yaml": policy("p")})
+    assert subjects(scan("repo")) == ["Kustomization/flux-system/b"]
+    found = scan("repo", excluded=("Kustomization/*",))
+    assert (names(found), found.unknowns) == (["p"], [])
+
+
+def test_the_output_of_an_excluded_chart_needs_its_namespace() -> None:
+    write("repo", {"web.yaml": release("chartRef: {kind: OCIRepository, name: web}")})
+    write("rendered", {"web.yaml": policy("p")})
+    assert subjects(scan("repo", "rendered", excluded=("HelmRelease",))) == ["NetworkPolicy/p"]
+    write("rendered", {"kustomization.yaml": "{namespace: shop, resources: [web.yaml]}"})
+    assert subjects(scan("repo", "rendered", excluded=("HelmRelease",))) == []
+
+
+def test_a_given_variable_does_not_hide_a_change_to_its_value(capsys: pytest.CaptureFixture[str]) -> None:
+    for folder in ("old", "new"):
+        deployer = flux("a", "app", f"postBuild: {{substitute: {{APP: {folder}}}}}")
+        write(folder, {"c/ks.yaml": deployer, "app/p.yaml": policy("p")})
+    words = ["antctl", "what-if", "--prune", "--var", "APP=web", "--from", "old", "-f"]
+    assert (main.run([*words, "old"]), main.run([*words, "new"])) == (0, 1)
+    assert "--exclude Variable/APP" in capsys.readouterr().err
+
+
+def test_argo_cd_does_not_apply_a_skipped_manifest() -> None:
+    skipped = policy("b, annotations: {argocd.argoproj.io/hook: Skip}")
+    write("repo", {"c/a.yaml": application("a", "path: app"), "app/p.yaml": policy("a") + skipped})
+    assert names(scan("repo")) == ["shop/a"]

@@ -74,6 +74,33 @@ def test_a_difference_lists_the_unknowns_that_could_alter_it(antctl):
     )
 
 
+def test_a_policy_that_moves_into_an_unknown_is_no_definite_difference(antctl):
+    code, out, err = antctl(DIFF, old=APPS + ONLY_WEB, new=APPS + CHART)
+    assert (code, "opens:" in out, "--exclude HelmRelease/shop/cache" in err) == (1, True, True)
+
+
+def test_a_version_label_changes_with_the_image(antctl):
+    old, new = (deployment("web", f"app.kubernetes.io/version: {each}") + CHART for each in ("v1", "v2"))
+    assert antctl(DIFF, old=old, new=new)[0] == 0
+    code, _, err = antctl(
+        DIFF, old=old.replace("app.kubernetes.io/", ""), new=new.replace("app.kubernetes.io/", "")
+    )
+    assert (code, "the change to Pod/shop/web" in err) == (1, True)
+
+
+def test_a_deleted_service_closes_its_ports(antctl):
+    service = manifest("v1", "Service", "sql", "selector: {app: db}, ports: [{port: 5432}]")
+    out = antctl(f"{DIFF} -o json", old=APPS + ONLY_WEB + service, new=APPS + ONLY_WEB)[1]
+    assert connections(out, "OtherPeers") == {"Closes web service/sql 5432"}
+
+
+def test_lint_blames_the_rule_that_blocks_dns_at_every_address(antctl):
+    legacy = antrea_policy("legacy", "egress: [{action: Drop, to: [{ipBlock: {cidr: 172.20.0.0/16}}]}]")
+    only_db = policy("out", f"{WEB}, egress: [{{to: [{{{DB}}}]}}]")
+    out = antctl("lint --from a", a=APPS + legacy + only_db)[1]
+    assert "K8sNetworkPolicy:shop/out: its egress isolation blocks the cluster's DNS" in out
+
+
 def test_an_operator_has_pods_in_its_own_namespace(antctl):
     def state(rules, home):
         egress = policy("web", f"{WEB}, policyTypes: [Egress], egress: [{rules}]")
@@ -192,6 +219,7 @@ TO_DNS = antrea_policy(
     "p", "egress: [{action: Allow, toServices: [{namespace: office, name: dns}]}, {action: Drop}]"
 )
 TO_API = TO_DNS.replace("office, name: dns", "default, name: kubernetes")
+LEGACY = TO_API.replace("egress: [", "egress: [{action: Drop, to: [{ipBlock: {cidr: 172.20.0.0/16}}]}, ")
 ON_HOST = deployment("agent", "").replace("containers", "hostNetwork: true, containers") + policy("deny", "")
 EXPECTATIONS = [
     (GROUP, "from: shop/web, to: shop/db, verdict: deny", 1, "unknown group clients"),
@@ -216,6 +244,8 @@ EXPECTATIONS = [
     (ON_HOST, "from: 0.0.0.0/0, to: {all: 'shop/{}', except: shop/agent}, verdict: deny", 0, ""),
     (TO_API, "from: shop/web, to: 'service/default/kubernetes:443', verdict: allow", 0, ""),
     (TO_API, "from: shop/web, to: 'service/default/kubernetes:443', verdict: deny", 2, ""),
+    (LEGACY, "from: shop/web, to: 'service/default/kubernetes:443', verdict: allow", 1, "under 'except'"),
+    (LEGACY, "from: shop/web, to: {all: default/kubernetes, except: 172.20.0.0/16}, verdict: allow", 0, ""),
     (TO_DNS, "from: shop/web, to: 'service/default/kubernetes:443', verdict: allow", 2, ""),
     (
         policy("api", "policyTypes: [Egress], egress: [{ports: [{port: 443}]}]"),
