@@ -7,6 +7,7 @@ import io
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import takewhile
 
 import click
@@ -51,8 +52,8 @@ def run(argv: Sequence[str]) -> int:
         words = _or_help(words)
         status = root.main(args=words, prog_name=program, standalone_mode=False)
     except CommandError as error:
-        if error.output:
-            sys.stdout.write(error.output)
+        with suppress(OSError):  # the command fails anyway, and its error says more
+            click.echo(error.output, nl=False, color=True)
         return _fail(str(error), elsewhere)
     except click.UsageError as error:
         return _fail(_usage(error, argv[1:]), elsewhere)

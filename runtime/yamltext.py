@@ -184,7 +184,9 @@ class _Builder:
                 if len(self._stack) >= MAX_DEPTH:
                     raise YAMLError(f"nested more than {MAX_DEPTH} levels deep")
                 if event.tag is not None and event.tag not in _COLLECTIONS:
-                    raise YAMLError(f"{_line(event)}: the tag {event.tag} has no JSON form")
+                    raise YAMLError(
+                        f"{_line(event)}: a tag has no JSON form: quote a value that starts with !"
+                    )
                 mapping = isinstance(event, yaml.MappingStartEvent)
                 self._stack.append(_Open({} if mapping else [], event.anchor))
             elif isinstance(event, _ENDS):
@@ -194,7 +196,7 @@ class _Builder:
                 self._add(done.value, done.nodes)
             elif isinstance(event, yaml.AliasEvent):
                 if event.anchor not in self._anchors:
-                    raise YAMLError(f"{_line(event)}: the alias *{event.anchor} has no anchor before it")
+                    raise YAMLError(f"{_line(event)}: an alias has no anchor before it")
                 value, nodes = self._anchors[event.anchor]
                 self._aliased += nodes
                 if self._aliased > MAX_ALIASED:
@@ -290,7 +292,7 @@ def scalar(event: yaml.ScalarEvent) -> Any:
         except ValueError as error:
             raise YAMLError(f"{_line(event)}: !!binary without base64: {error}") from error
     if tag is not None and tag not in _PLAIN_TAGS:
-        raise YAMLError(f"{_line(event)}: the tag {tag} has no JSON form")
+        raise YAMLError(f"{_line(event)}: a tag has no JSON form: quote a value that starts with !")
     if tag is None and not event.implicit[0]:
         return text  # quoted
     try:

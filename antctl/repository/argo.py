@@ -18,6 +18,7 @@ from runtime import manifestfiles
 from runtime.manifestfiles import Document
 
 _THIS_CLUSTER: Final = ("", "in-cluster", "https://kubernetes.default.svc")
+_MAX_CHOICES: Final = 8
 _PINNED: Final = re.compile(r"[0-9a-f]{7,40}|(.*[-/])?v?\d+\.[\dx].*|v\d+|refs/tags/.*|.*[*<>=^~].*")
 _PARAMETER: Final = re.compile(r"\{\{-?\s*(?:index\s+\.(\S+)\s+(\d+)|\.?([\w.-]+?)(?:\[(\d+)\])?)\s*-?\}\}")
 
@@ -49,7 +50,7 @@ def follow_application(deployment: Deployment) -> None:
                 *(mapping(each).get("path") for each in items(options.get("fileParameters"))),
             ]
             local += [
-                {"path": source.get("path")},
+                {"path": os.path.normpath(str(source.get("path") or "."))},
                 names,
                 [{"path": f"{source.get('path')}/{each}"} for each in names],
             ]
@@ -128,7 +129,8 @@ def _read_source(deployment: Deployment, source: Document, namespace: str) -> Ou
     if "plugin" in source:
         deployment.output.files.update(checkout.walk(folder))
         raise _UnsupportedError("is rendered by a plugin")
-    if "directory" not in source and "kustomize" not in source and (folder / helm.CHART).is_file():
+    is_kustomization = "kustomize" in source or ("helm" not in source and kustomize.file_in(folder))
+    if "directory" not in source and not is_kustomization and (folder / helm.CHART).is_file():
         deployment.output.files.add(folder / helm.CHART)
         return deployment.build(
             helm.render, folder, _release(deployment, folder, mapping(source, "helm"), namespace)
@@ -139,7 +141,7 @@ def _read_source(deployment: Deployment, source: Document, namespace: str) -> Ou
 
 
 def _edits(options: Document) -> Document:
-    names = "namePrefix", "nameSuffix", "namespace", "patches", "components"
+    names = "namePrefix", "nameSuffix", "namespace", "patches", "components", "commonAnnotations"
     edits = {name: options[name] for name in names if options.get(name)}
     if replicas := list(map(mapping, items(options.get("replicas")))):
         edits["replicas"] = [
@@ -188,11 +190,12 @@ def _release(deployment: Deployment, chart: Path, options: Document, namespace: 
 
 def _read_directory(checkout: Checkout, folder: Path, options: Document) -> Output:
     output = Output()
-    for file in checkout.walk(folder) if options.get("recurse") else sorted(folder.iterdir()):
+    for file in checkout.walk(folder, strict=True) if options.get("recurse") else sorted(folder.iterdir()):
         name = str(file.relative_to(folder))
         if (
             file.suffix not in (*manifestfiles.ENDINGS, ".jsonnet")
             or file.is_dir()
+            or file.is_fifo()
             or checkout.excludes(file)
         ):
             continue
@@ -212,6 +215,8 @@ def _read_directory(checkout: Checkout, folder: Path, options: Document) -> Outp
 
 def _matches(name: str, pattern: str) -> bool:
     """Match a pattern that may have {a,b} alternatives."""
+    if pattern.count("{") > _MAX_CHOICES:
+        raise _UnsupportedError(f"has a pattern with more than {_MAX_CHOICES} choices")
     if choice := re.fullmatch(r"(.*)\{([^{}]*)\}(.*)", pattern):
         return any(_matches(name, choice[1] + each + choice[3]) for each in choice[2].split(","))
     return fnmatchcase(name, pattern)

@@ -14,6 +14,7 @@ from antctl.repository.settings import DEFAULTS, Settings
 
 DEFAULT_BRANCHES: Final = frozenset({"", "HEAD", "main", "master"})
 KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+MAX_DEPTH: Final = 200  # of folders
 _DEFINING: Final = (*KUSTOMIZATIONS, "Chart.yaml")
 _REMOTE_URL: Final = re.compile(r'^\[remote "[^\[]*?^\s*url\s*=\s*(\S+)', re.MULTILINE)
 _URL: Final = re.compile(r"(?:\w+://)?(?:[^/@]+@)?([^/:]+)(?::\d+(?=/))?[:/]+(.+?)(?:\.git)?/*")
@@ -40,7 +41,7 @@ class Checkout:
         self.excluded: set[str] = set()
         self.notes: set[str] = set()
         # Caches for `digests`.
-        self.value_files: dict[Path, object] | None = None
+        self.value_digests: dict[Path, str] = {}
         self.summaries: dict[tuple[Path, Path], tuple[object, list[Path], bool]] = {}
 
     def shown(self, path: Path) -> str:
@@ -88,10 +89,14 @@ class Checkout:
             else None
         )
 
-    def walk(self, folder: Path) -> Iterator[Path]:
-        """Yield the files and links below a folder."""
-        for parent, folders, names in os.walk(folder):
-            folders[:] = sorted(set(folders) - {".git"})
+    def walk(self, folder: Path, strict: bool = False) -> Iterator[Path]:
+        """Yield the files and links below a folder. With ``strict``, raises OSError for an unreadable one."""
+
+        def fail(error: OSError) -> None:
+            raise error
+
+        for parent, folders, names in os.walk(folder, onerror=fail if strict else None):
+            folders[:] = sorted(set(folders) - {".git"}) if parent.count(os.sep) < MAX_DEPTH else []
             links = [name for name in folders if os.path.islink(Path(parent, name))]
             yield from (Path(parent, name) for name in sorted(names + links) if name != ".git")
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from antctl.repository import digests, files
 from antctl.repository.checkout import DEFAULT_BRANCHES, Checkout
-from antctl.repository.outputs import Output, mapping
+from antctl.repository.outputs import Output, items, mapping
 from antctl.repository.sources import Source
 from antctl.repository.unknowns import SUBJECT, Unknown, essence, fingerprint, subject_of
 from antctl.repository.variables import Variables
@@ -26,7 +26,7 @@ Reference = tuple[str, str, str]  # kind, Namespace, name
 
 _VALUE_KINDS: Final = ("ConfigMap", "Secret")
 _REFERRED: Final = re.compile(
-    r"ConfigMap|Secret|(Git|Helm|OCI)Repository|Bucket|HelmChart|ArtifactGenerator|ResourceSetInputProvider"
+    r"ConfigMap|\w*Secret|(Git|Helm|OCI)Repository|Bucket|HelmChart|ArtifactGenerator|ResourceSetInputProvider"
 )
 _CLUSTER_SCOPED: Final = re.compile(
     r"Namespace|Node|Tier|(Cluster|Global|Admin|BaselineAdmin).+|.*Clusterwide.*"
@@ -54,17 +54,21 @@ class Catalog:
 
     def __init__(self, documents: Iterable[Document]) -> None:
         self.by_kind: defaultdict[str, list[Document]] = defaultdict(list)
+        self._by_name: dict[tuple[str, str], list[Document]] = {}
         for each in documents:
-            if _REFERRED.fullmatch(str(each["kind"])):
-                self.by_kind[each["kind"]].append(each)
+            kind, _, name = reference(each)
+            if _REFERRED.fullmatch(kind):
+                self.by_kind[kind].append(each)
+                if kind.endswith("Secret"):  # a SealedSecret or ExternalSecret creates one
+                    kind, name = "Secret", str(mapping(each, "spec", "target").get("name") or name)
+                self._by_name.setdefault((kind, "" if files.CIPHERTEXT in name else name), []).append(each)
 
     def matching(self, kind: str, namespace: str, name: str) -> list[Document]:
         """Return the different objects that a reference may mean. An empty part matches anything."""
+        named = [*self._by_name.get((kind, name), ()), *self._by_name.get((kind, ""), ())]
         found: list[Document] = []
-        for each in self.by_kind.get(kind, ()):
-            _, its_namespace, its_name = reference(each)
-            is_named = name in ("", its_name) and (not namespace or its_namespace in ("", namespace))
-            if (is_named or files.CIPHERTEXT in its_name) and each not in found:
+        for each in named if name else self.by_kind.get(kind, ()):
+            if (not namespace or reference(each)[1] in ("", namespace)) and each not in found:
                 found.append(each)
         return found
 
@@ -107,7 +111,7 @@ class Deployment:
         found = self.deployed.matching(*target)
         if not found and target[0] not in _VALUE_KINDS:
             found = self.present.matching(*target)
-        found = [each for each in found if reference(each)[2] == target[2]]
+        found = [each for each in found if reference(each)[::2] == target[::2]]
         return found[0] if len(found) == 1 else None
 
     def candidates(self, target: Reference) -> list[Document]:
@@ -130,16 +134,17 @@ class Deployment:
             self.cache[key] = function(self.checkout, path, *arguments)
         return Output().add(self.cache[key])
 
-    def add(self, output: Output, namespace: str = "", labels: Document | None = None) -> None:
-        """Deploy objects, with a default Namespace and further labels."""
+    def add(self, output: Output, namespace: str = "", common: Document | None = None) -> None:
+        """Deploy objects, with a default Namespace and the labels and annotations of ``common``."""
         for index, (source, each) in enumerate(output.manifests):
             metadata = dict(mapping(each, "metadata"))
             if namespace and lacks_namespace(each):
                 metadata["namespace"] = namespace
-            if labels:
-                metadata["labels"] = mapping(metadata, "labels") | labels
+            for name in ("labels", "annotations"):
+                if more := mapping(common, name):
+                    metadata[name] = mapping(metadata, name) | more
             output.manifests[index] = source, each | {"metadata": metadata}
-        context = [namespace, labels, dict(self.variables.values), self.variables.missing]
+        context = [namespace, common, dict(self.variables.values), self.variables.missing]
         output.unknowns = [
             each._replace(digest=fingerprint([each.digest, context])) for each in output.unknowns
         ]
@@ -155,7 +160,11 @@ class Deployment:
         subject = subject_of(self.document)
         found = [each for target in targets for each in self.candidates(target)]
         inputs = tuple(map(deciding, (self.document, *found)))
-        paths = list(digests.deployed_paths(self.checkout, json.dumps(local, default=str)))
+        paths = list(
+            digests.deployed_paths(self.checkout, json.dumps(local, default=str, ensure_ascii=False))
+        )
+        if self.is_local and {"path": "."} in items(local):
+            paths.append(self.checkout.root)
         # Without a digest, a cluster's copies of the inputs show whether anything changes.
         digest = digests.of_paths(self.checkout, paths) if paths else ""
         remedy = f"render it and name the output as a further path, then add --exclude {SUBJECT}"

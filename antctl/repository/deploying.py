@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from antctl.repository import argo, files, flux, tools
+from antctl.repository import argo, digests, files, flux, tools
 from antctl.repository.checkout import Checkout
 from antctl.repository.deployers import Catalog, Deployment, reference
 from antctl.repository.outputs import Output, items, mapping
@@ -36,6 +37,7 @@ _FOLLOWERS: Final[dict[tuple[str, str], Callable[[Deployment], None]]] = {
     ("helm.toolkit.fluxcd.io", "HelmRelease"): flux.follow_release,
     ("argoproj.io", "Application"): argo.follow_application,
     ("argoproj.io", "ApplicationSet"): argo.follow_set,
+    ("helm.fluxcd.io", "HelmRelease"): _report_resource_set,
     ("helm.cattle.io", "HelmChart"): _report_chart,
     ("helm.cattle.io", "HelmChartConfig"): _report_chart,
     ("fluxcd.controlplane.io", "ResourceSet"): _report_resource_set,
@@ -125,6 +127,7 @@ class Deployer:
     def _expand(self, level: Output, catalog: Catalog) -> Result:
         output, is_local = Output(), False
         seen: set[tuple[str, ...]] = set()
+        versions: Counter[tuple[str, ...]] = Counter()  # an object may deploy ever new versions of itself
         for depth in range(_MAX_DEPTH + 1):
             pending = []
             for source, each in level.manifests:
@@ -132,7 +135,8 @@ class Deployer:
                     output.manifests.append((source, each))
                 elif (key := (source.subfolder, *reference(each), fingerprint(each.get("spec")))) not in seen:
                     seen.add(key)
-                    pending.append((source, each, catalog, depth == _MAX_DEPTH))
+                    versions[key[:-1]] += 1
+                    pending.append((source, each, catalog, max(depth, versions[key[:-1]]) >= _MAX_DEPTH))
             output.add(Output([], level.unknowns, level.files))
             level = Output()
             for deployment in tools.in_parallel(lambda arguments: self._follow(*arguments), pending):
@@ -166,6 +170,10 @@ class Deployer:
         """Return objects with their variables and their place, and with unknowns for the encrypted ones."""
         given = self._checkout.settings.variables
         result = files.without_encrypted(output.manifests)
+        result.unknowns = [  # an encrypted Flux object may take values from any ConfigMap or Secret
+            each._replace(digest=fingerprint([each.digest, digests.of_value_files(self._checkout)]))
+            for each in result.unknowns
+        ]
         result.unknowns += (
             _overridden(name, variables.values[name]) for name in given if name in variables.values
         )

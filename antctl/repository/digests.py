@@ -8,7 +8,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from hashlib import sha256
+from hashlib import file_digest, sha256
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,11 +22,13 @@ _PROSE: Final = re.compile(r"(README|LICENSE|CHANGELOG)(\.\w+)?|NOTES\.txt|.*\.m
 _DEPLOYER: Final = re.compile(r"toolkit\.fluxcd\.io/|kind\W+Application")
 # These also work on text that does not parse.
 _DEPLOYED_PATH: Final = re.compile(
-    r"""(?:\b(?:path|chart)"?: *["']?|\$\w+/)((?:\{\{.*?\}\}|<<.*?>>|\$\{.*?\}|[\w./*-])+)"""
+    r"""(?:\b(?:path|chart)"?: *["']?|\$[\w-]+/)((?:\{\{.*?\}\}|<<.*?>>|\$\{.*?\}|[\w./*-])+)"""
 )
 _PLACEHOLDER: Final = re.compile(r"(\{\{.*?\}\}|<<.*?>>|\$\{.*?\})+")
 _RELATIVE_PATH: Final = re.compile(r"""(?:["'\s\[]|file://)(\.\.?/[\w./-]+|[\w./-]+(?=["']))""")
 _VALUES_FROM: Final = re.compile(r"substituteFrom|valuesFrom")
+HOLDS_VALUES: Final = re.compile(r"^(data|stringData|\w+Generator):|^kind: \w+Secret", re.MULTILINE)
+YTT: Final = re.compile(r"#@ *(if|for|def|load|data|overlay)\b")  # its templates are in comments
 _SCHEDULING: Final = frozenset({"interval", "retryInterval", "timeout"})
 
 
@@ -43,17 +45,23 @@ def of_paths(checkout: Checkout, paths: Iterable[Path], *more: object) -> str:
         found[path], referred, uses_values = checkout.summaries[key]
         pending += referred
         needs_values |= uses_values
-    if needs_values:
-        if checkout.value_files is None:
-            checkout.value_files = _value_files(checkout)
-        found |= checkout.value_files
+    more += (of_value_files(checkout),) if needs_values else ()
     return fingerprint([{checkout.subject(path): each for path, each in found.items() if each}, *more])
+
+
+def of_value_files(checkout: Checkout) -> str:
+    """Return a digest of the files from which a hidden Flux object may take variables or values."""
+    if checkout.root not in checkout.value_digests:
+        checkout.value_digests[checkout.root] = of_files(checkout, _value_files(checkout))
+    return checkout.value_digests[checkout.root]
 
 
 def _summarize(checkout: Checkout, path: Path) -> tuple[object, list[Path], bool]:
     """Return a path's content, the paths that it holds or refers to, and whether it takes Flux's values."""
     if not checkout.contains(path):
         return os.path.islink(path) and os.readlink(path), [], False
+    if os.path.isdir(path) and os.path.islink(path):
+        return os.readlink(path), [real(path)], False
     if os.path.isdir(path):
         return None, [each for each in checkout.walk(path) if not checkout.excludes(each)], False
     text, content = _content(path)
@@ -88,15 +96,26 @@ def deployed_paths(checkout: Checkout, text: str) -> Iterator[Path]:
 
 def _content(file: Path) -> tuple[str, object]:
     """Return a file's text, and a value that ignores its comments and images if it is plain YAML."""
-    try:
-        raw = file.read_bytes() if file.is_file() else b""
-    except OSError as error:
-        return "", error.strerror
-    text = raw.decode(errors="replace")
-    if file.suffix.lower() in manifestfiles.ENDINGS and not ("{{" in text and "templates" in file.parts[-4:]):
+    text, digest = _read(file)
+    is_template = ("{{" in text and "templates" in file.parts[-4:]) or YTT.search(text)
+    if text and file.suffix.lower() in manifestfiles.ENDINGS and not is_template:
         with suppress(UserFileError):
             return text, _summary(userfiles.documents(text, "", separated=True))
-    return text, sha256(raw).hexdigest()
+    return text, digest
+
+
+def _read(file: Path) -> tuple[str, str]:
+    """Return the text of a file, unless it is too large, and a digest of its bytes."""
+    if not os.path.isfile(file):
+        return "", ""
+    try:
+        with file.open("rb") as stream:
+            if os.fstat(stream.fileno()).st_size > userfiles.MANIFESTS:
+                return "", file_digest(stream, "sha256").hexdigest()
+            raw = stream.read()
+    except OSError as error:
+        return "", str(error.strerror)
+    return raw.decode(errors="replace"), sha256(raw).hexdigest()
 
 
 def _summary(documents: list[Any]) -> object:
@@ -135,16 +154,8 @@ def _referred(checkout: Checkout, file: Path, text: str) -> Iterator[Path]:
                     yield path
 
 
-def _value_files(checkout: Checkout) -> dict[Path, object]:
-    """Return the content of the files from which a hidden Flux object may take variables or values."""
-    found = {}
+def _value_files(checkout: Checkout) -> Iterator[Path]:
     for file in checkout.walk(checkout.root):
-        if (
-            file.suffix in (".yaml", ".yml", ".env")
-            and checkout.contains(file)
-            and not checkout.excludes(file)
-        ):
-            text, content = _content(file)
-            if file.suffix == ".env" or re.search(r"^(data|stringData|\w+Generator):", text, re.MULTILINE):
-                found[file] = content
-    return found
+        is_candidate = file.suffix in (".yaml", ".yml", ".env") and checkout.contains(file)
+        if is_candidate and (file.suffix == ".env" or HOLDS_VALUES.search(_read(file)[0])):
+            yield from [] if checkout.excludes(file) else [file]

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
 from pathlib import Path
 from typing import Final
 
-from antctl.repository import deploying, digests, files, helm
+from antctl.repository import deploying, digests, files, helm, kustomizations
 from antctl.repository.checkout import Checkout, real
 from antctl.repository.deploying import Deployer, Result
 from antctl.repository.outputs import Output
@@ -17,7 +17,6 @@ from antctl.repository.unknowns import Unknown
 Applied = dict[Path, Output]  # by folder
 
 _UNDEPLOYED: Final = "name it as a further path (with --from) if you apply it, or leave it out with --exclude"
-_OWN_FILES: Final = re.compile(r"(Chart|values|requirements|artifacthub-\w+)\.ya?ml")
 
 
 def holds_entry(unit: Unit) -> bool:
@@ -31,16 +30,21 @@ def deploy(checkout: Checkout, deployer: Deployer, units: Sequence[Unit]) -> App
         entries.get(_folder(checkout, unit), []).append(unit)
     results: dict[Path, Result] = {}
 
+    paths = {unit.file: real(unit.file) for some in entries.values() for unit in some}
+    deployed_by: defaultdict[Path, set[Path]] = defaultdict(set)  # the entry points that use each file
+
     def remaining(folder: Path) -> list[Unit]:
-        others = [each.output.files for other, each in results.items() if other != folder]
-        return [unit for unit in entries[folder] if not any(real(unit.file) in each for each in others)]
+        return [unit for unit in entries[folder] if deployed_by[paths[unit.file]] <= {folder}]
 
     def visit(folder: Path) -> None:
         entries[folder] = remaining(folder)
-        results.pop(folder, None)
+        for file in results.pop(folder).output.files if folder in results else ():
+            deployed_by[file].discard(folder)
         if any(map(holds_entry, entries[folder])):
             outputs = [unit.output for unit in entries[folder]]
             results[folder] = deployer.deploy(outputs, checkout.subject(folder))
+            for file in results[folder].output.files:
+                deployed_by[file].add(folder)
 
     for folder in _parents_first(checkout, deployer, entries):
         visit(folder)
@@ -63,16 +67,13 @@ def _folder(checkout: Checkout, unit: Unit) -> Path:
 
 def _parents_first(checkout: Checkout, deployer: Deployer, entries: dict[Path, list[Unit]]) -> list[Path]:
     """Sort folders by the number of others that deploy them or a folder above them. This saves builds."""
-    targets = {
-        folder: {
-            checkout.resolve(path) for unit in units for _, path in deployer.claims(unit.output.manifests)
-        }
-        for folder, units in entries.items()
-    }
+    claimants: defaultdict[Path | None, set[Path]] = defaultdict(set)
+    for folder, units in entries.items():
+        for _, path in deployer.claims(each for unit in units for each in unit.output.manifests):
+            claimants[checkout.resolve(path)].add(folder)
 
     def count(folder: Path) -> int:
-        above = {folder, *folder.parents}
-        return sum(not above.isdisjoint(paths) for other, paths in targets.items() if other != folder)
+        return len(set[Path]().union(*(claimants[each] for each in (folder, *folder.parents))) - {folder})
 
     return sorted(entries, key=count)
 
@@ -110,23 +111,30 @@ def deploy_all(
     )
     # A chart that a HelmRelease, a kustomization or another chart uses is not also installed alone.
     built = {file: each for file, each in built.items() if file.name != helm.CHART or file not in used}
-    values = [file for file in unrelated if files.VALUES_FILE.fullmatch(file.stem) and file not in used]
+    charts = any(file.name == helm.CHART for file in built)
+    candidates = (file for file in unrelated if charts and file not in used)
+    values = {
+        file: kustomizations.load_or_empty(file).keys()
+        for file in candidates
+        if checkout.subject(file)[0] != "."
+    }
     for file, each in built.items():
         if file.name == helm.CHART:
             each.unknowns += _other_values(checkout, file.parent, values)
     return {file.parent: each for file, each in built.items()}, plain
 
 
-def _other_values(checkout: Checkout, chart: Path, elsewhere: list[Path]) -> Iterator[Unknown]:
-    """Yield an unknown if a chart may be installed with other values than its defaults."""
-    own = [each for each in sorted(chart.glob("[!.]*.y*ml")) if not _OWN_FILES.fullmatch(each.name)]
-    below = [
-        each
-        for each in sorted(chart.glob("*/**/*.y*ml"))
-        if not re.match("(templates|charts|ci|tests)/", name := str(each.relative_to(chart)))
-        and "values" in name
-    ]
-    if found := [each for each in own + below + elsewhere if not checkout.excludes(each)]:
+def _other_values(checkout: Checkout, chart: Path, unrelated: Mapping[Path, Set[str]]) -> Iterator[Unknown]:
+    """Yield an unknown if a chart may be installed with other values than its defaults.
+
+    ``unrelated`` has the top-level keys of each file that could hold them.
+    """
+    defaults = kustomizations.load_or_empty(chart / "values.yaml")
+    if found := [
+        file
+        for file, keys in unrelated.items()
+        if "values" in checkout.subject(file) or chart in file.parents or not keys.isdisjoint(defaults)
+    ]:
         text = (
             f"{checkout.shown(chart)} is a Helm chart that may be installed with {checkout.shown(found[0])}"
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import zlib
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -77,6 +78,8 @@ def read(checkout: Checkout, file: Path, *, listed: bool = False) -> Output:
     try:
         text = userfiles.read(file, userfiles.MANIFESTS)
         output = parse(text, shown, subject, listed=listed)
+        if "#@" in text and digests.YTT.search(text) and may_matter(text):
+            output = Output(unknowns=[unrendered(checkout, file, "a ytt template")])
     except UserFileError as error:
         output = Output(unknowns=[Unknown(subject, str(error).replace(str(file), shown, 1), invalid=True)])
     if not output.manifests and head(file, 64).startswith(_OPAQUE):
@@ -236,7 +239,7 @@ def _is_unparsed_template(text: str) -> bool:
 def _is_packaged_chart(file: Path) -> bool:
     import tarfile  # imported lazily, to keep antctl's startup fast
 
-    with suppress(tarfile.TarError, OSError, EOFError), tarfile.open(file) as archive:
+    with suppress(tarfile.TarError, OSError, EOFError, zlib.error), tarfile.open(file) as archive:
         return any(each.name.endswith("/Chart.yaml") for each in archive)
     return True  # it cannot be told
 

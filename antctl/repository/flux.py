@@ -6,7 +6,6 @@ import json
 import os
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
@@ -18,6 +17,8 @@ from antctl.repository.outputs import Output, items, mapping
 from antctl.repository.sources import Source
 from antctl.repository.variables import Variables
 from runtime.manifestfiles import Document
+
+_Rules = list[tuple[Path, str]]  # patterns, each with the folder that it is relative to
 
 _IGNORED: Final = ".git*\n.circleci\n.travis.yml\n.drone.yml\n.goreleaser.yml\n.sops.yaml\n.flux.yaml"
 _COPY_FROM: Final = re.compile(r"@([^/]+)/((?:[^*?\[{]*/)?)\*\*")
@@ -50,11 +51,9 @@ def follow_kustomization(deployment: Deployment) -> None:
         if not spec.get("ignoreMissingComponents") or os.path.exists(folder / str(each))
     ]:
         edits["components"] = components
-    ignored = str(mapping(deployment.find(target), "spec").get("ignore") or _IGNORED)
+    ignored = str(mapping(deployment.find(target), "spec").get("ignore") or "")
     deployment.variables = _variables(deployment, variable_sources)
-    deployment.add(
-        deployment.build(_build, folder, edits, ignored), labels=mapping(spec, "commonMetadata", "labels")
-    )
+    deployment.add(deployment.build(_build, folder, edits, ignored), common=mapping(spec, "commonMetadata"))
 
 
 def follow_release(deployment: Deployment) -> None:
@@ -99,7 +98,7 @@ def follow_release(deployment: Deployment) -> None:
         for each in _patches(mapping(renderer, "kustomize"))
     ]
     output = deployment.build(_render, folder, release, patches)
-    deployment.add(output, release.namespace, mapping(spec, "commonMetadata", "labels"))
+    deployment.add(output, release.namespace, mapping(spec, "commonMetadata"))
 
 
 def claims(deployment: Deployment) -> Iterator[tuple[str, str]]:
@@ -147,7 +146,7 @@ def _original(deployment: Deployment, target: Reference, path: str) -> tuple[Ref
         return target, path
     for generator in deployment.candidates(("ArtifactGenerator", target[1], "")):
         spec = mapping(generator, "spec")
-        aliases = {each.get("alias"): each for each in map(mapping, items(spec.get("sources")))}
+        aliases = {str(each.get("alias")): each for each in map(mapping, items(spec.get("sources")))}
         artifacts = [
             each for each in map(mapping, items(spec.get("artifacts"))) if each.get("name") == target[2]
         ]
@@ -202,41 +201,45 @@ def _build(checkout: Checkout, folder: Path, edits: Document, ignored: str) -> O
     """Build a folder. For one without a kustomization, Flux generates one that lists all manifests."""
     if kustomize.file_in(folder):
         return kustomize.render(checkout, folder, edits)
-    rules = [(checkout.root, line) for line in ignored.splitlines()]
+    rules = [] if ignored else [(checkout.root, line) for line in _IGNORED.splitlines()]
+    last = [(checkout.root, line) for line in ignored.splitlines()]  # which override .sourceignore
     for parent in reversed(folder.parents):
         rules += _ignore_rules(checkout, parent) if parent.is_relative_to(checkout.root) else []
-    listed = [f"./{each.relative_to(folder)}" for each in _manifests(checkout, folder, rules)]
+    listed = [f"./{each.relative_to(folder)}" for each in _manifests(checkout, folder, rules, last)]
     output = kustomize.render(checkout, folder, edits | {"resources": listed})
-    return output.add(Output(files={each for each in checkout.walk(folder) if _is_ignored(each, rules)}))
+    return output.add(
+        Output(files={each for each in checkout.walk(folder) if _is_ignored(each, rules + last)})
+    )
 
 
-def _manifests(checkout: Checkout, folder: Path, rules: list[tuple[Path, str]]) -> Iterator[Path]:
+def _manifests(checkout: Checkout, folder: Path, rules: _Rules, last: _Rules) -> Iterator[Path]:
     rules = rules + _ignore_rules(checkout, folder)
     for entry in sorted(folder.iterdir()):
         if entry.is_dir() and not kustomize.file_in(entry):
             if not entry.is_symlink() and entry.name != ".git":
-                yield from _manifests(checkout, entry, rules)
+                yield from _manifests(checkout, entry, rules, last)
         elif entry.is_dir():
-            yield from [] if _is_ignored(kustomize.file_in(entry) or entry, rules) else [entry]
-        elif entry.suffix in (".yaml", ".yml") and not _is_ignored(entry, rules):
+            yield from [] if _is_ignored(kustomize.file_in(entry) or entry, rules + last) else [entry]
+        elif (
+            entry.suffix in (".yaml", ".yml") and not entry.is_fifo() and not _is_ignored(entry, rules + last)
+        ):
             output = files.read(checkout, entry) if checkout.contains(entry) else None
             if output is None or output.manifests or output.unknowns:
                 yield entry
 
 
-def _ignore_rules(checkout: Checkout, folder: Path) -> list[tuple[Path, str]]:
-    with suppress(OSError):
-        if checkout.contains(file := folder / ".sourceignore"):
-            return [(folder, line) for line in file.read_text(errors="replace").splitlines()]
-    return []
+def _ignore_rules(checkout: Checkout, folder: Path) -> _Rules:
+    text = files.head(file) if checkout.contains(file := folder / ".sourceignore") else b""
+    return [(folder, line) for line in text.decode(errors="replace").splitlines()]
 
 
-def _is_ignored(file: Path, rules: list[tuple[Path, str]]) -> bool:
+def _is_ignored(file: Path, rules: _Rules) -> bool:
     """Match a file with the lines of .sourceignore files, of which the last match decides."""
     for folder, line in reversed(rules):
-        pattern = line.strip().removeprefix("!").rstrip("/")
+        pattern = re.sub(r"(\*\*/)+", "**/", line.strip().removeprefix("!")).rstrip("/")
         steps = pattern.lstrip("/").split("/") if "/" in pattern else ["**", pattern]
-        if pattern and not line.startswith("#") and _starts_with(file.relative_to(folder).parts, steps):
+        parts = file.relative_to(folder).parts[: -1 if line.strip().endswith("/") else None]
+        if pattern and not line.startswith("#") and _starts_with(parts, steps):
             return not line.startswith("!")
     return False
 

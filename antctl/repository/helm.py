@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shutil
-import tempfile
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -26,7 +25,14 @@ CHART: Final = "Chart.yaml"
 REMEDY: Final = "pipe `helm template` in, with - as a further path, and leave the chart out with --exclude"
 _NO_NAMESPACE: Final = "antctl-release-namespace"
 _TEMPLATE: Final = re.compile(r"^---\n# Source: [^/\n]*/(.*)\n", re.MULTILINE)
-_READS_CLUSTER: Final = re.compile(r"\{\{[^}]*(\blookup\s|\.Capabilities\.APIVersions)")
+_READS_CLUSTER: Final = re.compile(
+    r"\{\{[^}]*(\blookup\s|\.Capabilities\.APIVersions|\.Release\.Is(Upgrade|Install))"
+)
+_DEFINE: Final = re.compile(r'\{\{-?\s*define\s+"([^"]*)"')
+_OWN_FOLDERS: Final = ("templates", "charts", "crds", "files", "ci", "tests")
+_OWN_FILES: Final = re.compile(
+    r"(Chart|values|requirements|artifacthub-\w+)\.(ya?ml|lock|schema\.json)|.*\.md"
+)
 _MAX_DEPTH: Final = 8
 
 
@@ -66,7 +72,7 @@ def render(checkout: Checkout, chart: Path, release: Release) -> Output:
         content = (
             dict(_chart_files(checkout, chart, Path("chart"))) if chart.is_dir() else {Path("c.tgz"): chart}
         )
-        output.files |= set(content.values())
+        output.files |= {each for name, each in content.items() if is_part(name.relative_to(name.parts[0]))}
         first, second = _template(chart, content, release)
         if [name for name, _ in first] != [name for name, _ in second]:
             raise ToolError("its objects differ each time")
@@ -80,10 +86,30 @@ def render(checkout: Checkout, chart: Path, release: Release) -> Output:
         if mapping(stable, "metadata").get("namespace") == "${RELEASE_NAMESPACE}":
             del stable["metadata"]["namespace"]
         output.manifests.append((Source(shown, partial(_first_line, file)), stable))
-    texts = (each.read_text(errors="replace") for name, each in content.items() if "templates" in name.parts)
-    if any(_READS_CLUSTER.search(text) and files.may_matter(text) for text in texts):
+    if _reads_cluster(
+        [each.read_text(errors="replace") for name, each in content.items() if "templates" in name.parts]
+    ):
         output.unknowns.append(unknown("whose objects depend on the cluster"))
     return output
+
+
+def is_part(path: Path) -> bool:
+    """Return whether a path, relative to a chart's folder, is the chart's and not another manifest."""
+    return not path.parts or path.parts[0] in _OWN_FOLDERS or bool(_OWN_FILES.fullmatch(str(path)))
+
+
+def _reads_cluster(templates: Sequence[str]) -> bool:
+    """Return whether a template of an object that matters asks the cluster, directly or through helpers."""
+    parts: list[tuple[str, str]] = []
+    for text, *named in map(_DEFINE.split, templates):
+        parts += [("", text), *zip(named[::2], named[1::2], strict=True)]
+    asking: set[tuple[str, str]] = set()
+    found = {each for each in parts if _READS_CLUSTER.search(each[1])}
+    while found:
+        asking |= found
+        calls = [f'"{name}"' for name, _ in found if name]
+        found = {each for each in parts if any(call in each[1] for call in calls)} - asking
+    return any(files.may_matter(text) for _, text in asking)
 
 
 def without_images(options: Sequence[str]) -> list[str]:
@@ -94,9 +120,9 @@ def _first_line(file: str, _: FieldPath) -> Location:
     return Location(file, 1)
 
 
-def _chart_files(checkout: Checkout, folder: Path, copy: Path) -> Iterator[tuple[Path, Path]]:
+def _chart_files(checkout: Checkout, folder: Path, copy: Path, *above: Path) -> Iterator[tuple[Path, Path]]:
     """Yield the path in the copy and the original of each file, with local dependencies. Raises ToolError."""
-    if not checkout.contains(folder) or len(copy.parts) > 2 * _MAX_DEPTH:
+    if not checkout.contains(folder) or folder in above or len(above) > _MAX_DEPTH:
         raise ToolError(f"{checkout.shown(folder)} is outside the repository, or includes itself")
     for file in checkout.walk(folder):
         if checkout.excludes(file):
@@ -104,13 +130,15 @@ def _chart_files(checkout: Checkout, folder: Path, copy: Path) -> Iterator[tuple
         if not checkout.contains(file):
             raise ToolError(f"{checkout.shown(file)} leads out of the repository")
         if file.is_dir():
-            yield from _chart_files(checkout, real(file), copy / file.relative_to(folder))
+            yield from _chart_files(checkout, real(file), copy / file.relative_to(folder), folder, *above)
         elif file.is_file():
             yield copy / file.relative_to(folder), real(file)
     for each in map(mapping, items(kustomizations.load_or_empty(folder / CHART).get("dependencies"))):
         name, repository = Path(str(each.get("name"))).name, str(each.get("repository"))
         if repository.startswith("file://") and not any((folder / "charts").glob(f"{name}*")):
-            yield from _chart_files(checkout, real(folder / repository[7:]), copy / "charts" / name)
+            yield from _chart_files(
+                checkout, real(folder / repository[7:]), copy / "charts" / name, folder, *above
+            )
 
 
 def _template(chart: Path, content: dict[Path, Path], release: Release) -> list[list[tuple[str, Document]]]:
@@ -118,13 +146,19 @@ def _template(chart: Path, content: dict[Path, Path], release: Release) -> list[
     if not shutil.which("helm"):
         raise ToolError("helm is not in PATH")
     name = release.name or str(kustomizations.load_or_empty(chart / CHART).get("name", "release")).lower()
-    with tempfile.TemporaryDirectory() as folder:
-        scratch = Path(folder)
+    with tools.scratch() as scratch:
         for copy, file in content.items():
             (scratch / copy).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(file, scratch / copy)
         # Validation would download the schemas that a chart's schema refers to.
-        command = ["helm", "template", "--skip-tests", "--skip-schema-validation", *release.options]
+        command = [
+            "helm",
+            "template",
+            "--skip-tests",
+            "--skip-schema-validation",
+            "--include-crds",
+            *release.options,
+        ]
         command.append(f"--namespace={release.namespace or _NO_NAMESPACE}")
         for index, values in enumerate(release.values):
             raw = (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property, partial
@@ -98,8 +97,7 @@ def render(checkout: Checkout, folder: Path, edits: Document | None = None) -> O
 
 
 def _run(checkout: Checkout, command: tuple[str, ...], stage: Stage, **more: Any) -> list[Document]:
-    with tempfile.TemporaryDirectory() as name:
-        scratch = real(name)
+    with tools.scratch() as scratch:
         try:
             text = tools.run([*command, stage.write(scratch, **more)], scratch)
         except ToolError as error:

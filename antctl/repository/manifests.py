@@ -90,10 +90,10 @@ def entries(
     problems = [] if unknowns is None else unknowns
     definitions: dict[tuple[Identity, bool], list[Entry]] = {}
     skipped: Counter[str] = Counter()
-    excluded = 0
+    excluded: list[str] = []
     for source, document in manifests:
-        if settings.excluded and settings.excludes(subject_of(document)):
-            excluded += 1
+        if settings.excluded and settings.excludes_object(subject_of(document)):
+            excluded.append(subject_of(document))
             continue
         try:
             entry = _entry(source, document, namespace)
@@ -103,8 +103,8 @@ def entries(
         if entry is None:
             skipped[str(document["kind"])] += 1
             problems += filter(None, [operators.hidden_by(source, document)])
-        elif settings.excluded and settings.excludes(subject_of(entry.document)):
-            excluded += 1
+        elif settings.excluded and settings.excludes_object(subject_of(entry.document)):
+            excluded.append(subject_of(entry.document))
         else:
             definitions.setdefault((entry.identity, entry.derived), []).append(entry)
     for (identity, derived), some in definitions.items():
@@ -115,7 +115,7 @@ def entries(
         counts = [f"{count} {kind}" for kind, count in sorted(skipped.items(), key=lambda each: -each[1])]
         notes.append(f"skipped objects of kinds that are not analyzed: {abbreviate(counts, _KINDS_IN_NOTE)}")
     if excluded:
-        notes.append(f"objects that --exclude leaves out: {excluded}")
+        notes.append(f"excluded {abbreviate(excluded, 3)}")
     if unknowns is None and (refused := [each for each in problems if each.hides is Hides.ANYTHING]):
         raise CommandError(listing(refused))
 
@@ -288,7 +288,10 @@ def _misspelling(kind: str, group: str) -> str:
 def _is_custom_workload(document: Document) -> bool:
     """Return whether a custom resource has the shape of a Deployment, as an Argo Rollout has."""
     match document:
-        case {"spec": {"selector": {"matchLabels": _}, "template": {"spec": {"containers": _}}}}:
+        case {
+            "kind": str(),
+            "spec": {"selector": {"matchLabels": _}, "template": {"spec": {"containers": _}}},
+        }:
             return True
     return False
 

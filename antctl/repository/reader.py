@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from antctl.errors import CommandError
-from antctl.repository import entrypoints, files, kustomize, units
+from antctl.repository import entrypoints, files, kustomize, tools, units, unread
 from antctl.repository.checkout import Checkout, real
 from antctl.repository.deployers import Catalog, lacks_namespace
 from antctl.repository.deploying import Deployer
@@ -18,7 +18,7 @@ from antctl.repository.kustomize import KUSTOMIZATIONS, KUSTOMIZE_SECONDS
 from antctl.repository.outputs import Output
 from antctl.repository.settings import DEFAULTS, Settings
 from antctl.repository.units import Unit
-from antctl.repository.unknowns import Unknown, fingerprint, listing, refuse_invalid, subject_of
+from antctl.repository.unknowns import Hides, Unknown, fingerprint, listing, refuse_invalid, subject_of
 from runtime import userfiles
 from runtime.manifestfiles import Document
 from runtime.text import abbreviate
@@ -40,12 +40,17 @@ class Contents(NamedTuple):
 
 def scan(paths: Sequence[str], settings: Settings, notes: list[str]) -> Contents:
     """Read files, folders and stdin ("-"). Raises CommandError only for a path that is missing or empty."""
+    with tools.interruptible():
+        return _scan(paths, settings, notes)
+
+
+def _scan(paths: Sequence[str], settings: Settings, notes: list[str]) -> Contents:
     inputs = [_Input(path, settings) for path in paths]
     present = Catalog(each for one in inputs for each in _documents(one.units))
     outputs = [one.deploy(present, [each for each in inputs if each is not one]) for one in inputs]
     output = Output().add(*outputs)
     unknowns = {(each.version, each.source, each.text): each for each in output.unknowns}
-    excluded = {each.subject for each in unknowns.values() if settings.excludes(each.subject)}
+    excluded = {each.subject for each in unknowns.values() if _is_excluded(each, settings)}
     kept = [each for each in unknowns.values() if each.subject not in excluded]
     if any(each.inputs and each.subject in excluded for each in unknowns.values()):
         # A remote chart is left out, so the other paths may be its rendered objects.
@@ -63,10 +68,15 @@ def read(path: str, notes: list[str] | None = None) -> list[Manifest]:
     notes = [] if notes is None else notes
     manifests, unknowns = scan([path], DEFAULTS, notes)
     refuse_invalid(unknowns)
+    unknowns = [each for each in unknowns if each.hides is not Hides.CHANGES]
     if unknowns and not manifests:
         raise CommandError(listing(unknowns))
     notes += listing(unknowns).splitlines()
     return manifests
+
+
+def _is_excluded(unknown: Unknown, settings: Settings) -> bool:
+    return (settings.excludes_object if unknown.source else settings.excludes)(unknown.subject)
 
 
 def _without_namespace(output: Output) -> Iterator[Unknown]:
@@ -142,6 +152,12 @@ class _Input:
                 checkout, deployer, self.units, self._skipped.get(units.UNRELATED, [])
             )
         self._applied = list(applied)
+        rest.unknowns += unread.submodules(checkout) if self.is_folder else ()
+        whole = Output().add(*applied.values(), rest)
+        opaque = (each for each in whole.unknowns if not _is_excluded(each, checkout.settings))
+        if self.is_folder and (reader := next(filter(unread.may_read_files, opaque), None)):
+            used = whole.files.union(*(unit.output.files for one in (self, *others) for unit in one.units))
+            rest.unknowns += unread.data_files(checkout, used, reader)
         for folder, each in applied.items() if len(applied) > 1 else ():
             # Two clusters may have an unknown with the same subject and content.
             each.unknowns = [

@@ -19,10 +19,21 @@ class Settings(NamedTuple):
     service_ranges: tuple[Net, ...] = ()
 
     def excludes(self, subject: str) -> bool:
-        """Return whether a pattern matches a relative path or KIND/NAMESPACE/NAME, or its beginning."""
+        """Return whether a pattern matches a relative path or another subject, or its beginning."""
+        # `..` is no name, so that `.*` does not match all that is outside the named folder.
         return any(
-            fnmatchcase(subject, pattern) or fnmatchcase(subject, f"{pattern}/*") for pattern in self.excluded
+            _matches(subject, each)
+            for each in self.excluded
+            if each.startswith("..") or not subject.startswith("..")
         )
+
+    def excludes_object(self, subject: str) -> bool:
+        """Return whether a pattern that starts with a kind matches KIND/NAMESPACE/NAME, or its beginning."""
+        return any(_matches(subject, each) for each in self.excluded if each[:1].isupper())
+
+
+def _matches(subject: str, pattern: str) -> bool:
+    return fnmatchcase(subject, pattern) or fnmatchcase(subject, f"{pattern}/*")
 
 
 DEFAULTS: Final = Settings()

@@ -21,6 +21,8 @@ from runtime.userfiles import UserFileError
 
 _EDITED: Final = ("resources", "components", "patches", "namespace", "labels", "replicas")
 
+_LISTING: Final = frozenset({"apiVersion", "kind", "metadata", *RESOURCES})
+
 
 class Stage:
     """A kustomization and its inputs, without those that are remote, excluded or outside the repository.
@@ -43,7 +45,10 @@ class Stage:
             # Kustomizations and patches change the omitted objects too. Resources do only by replacements.
             contents = [each for each in self._copies.values() if isinstance(each, dict)]
             copied = any(each.keys() & {"replacements", "vars", "transformers"} for each in contents)
-            shaping = self.output.files - (set() if copied else self._resources)
+            # A remote Flux object may also take values from a local ConfigMap or Secret.
+            texts = {each: files.head(each).decode(errors="replace") for each in self._resources}
+            plain = {each for each, text in texts.items() if not digests.HOLDS_VALUES.search(text)}
+            shaping = self.output.files - (set() if copied else plain)
             digest = digests.of_files(checkout, shaping, digests.of_values(edits))
             self.output.unknowns += (
                 each._replace(digest=digests.of_values([digest, each.digest, more]))
@@ -65,7 +70,7 @@ class Stage:
     def _add_kustomization(self, folder: Path, edits: Document) -> Path:
         found = kustomizations.file_in(folder)
         file = found or folder / KUSTOMIZATIONS[0]
-        if file in self._copies:
+        if isinstance(self._copies.get(file), dict):  # a copy as a plain file is replaced
             return file
         if found and not self._checkout.contains(file):
             raise UserFileError(files.outside(self._checkout, file).text)
@@ -141,7 +146,17 @@ class Stage:
         path = file.parent / item
         paths = [path] if os.path.isfile(path) else []
         if kustomization := kustomizations.file_in(path):
-            paths = sorted(kustomizations.inputs(kustomization, self._checkout.contains) & self._resources)
+            used = kustomizations.inputs(kustomization, self._checkout.contains) | {kustomization}
+            if any(
+                kustomizations.load_or_empty(each).keys() - _LISTING
+                for each in used
+                if each.name in KUSTOMIZATIONS
+            ):
+                digest = digests.of_paths(self._checkout, [file.parent, *used])
+                return self._omit(
+                    file, item, "edits a plugin's configuration", digest, self._checkout.subject(real(path))
+                )
+            paths = sorted(used & self._resources)
         texts = [userfiles.read(each) for each in paths] or [item]
         configs = [
             each for text in texts for each in userfiles.documents(text, item) if isinstance(each, dict)
@@ -201,7 +216,7 @@ class Stage:
     def _omit(self, file: Path, name: str, reason: str, more: object = "", subject: str = "") -> bool:
         """Report an input that is left out. Unless ``subject`` is set, that is its name without a version."""
         self.is_complete = False
-        written = re.sub(r"(?<=://)[^/@]*@", "", name)  # without a password
+        written = re.sub(r"(?<=://)[^/@]*@|(?<=[?&])(?!ref=|version=)[^&]*", "", name)  # without credentials
         subject = subject or written.partition("?")[0]
         if not self._checkout.excludes(subject):
             text = f"{self._checkout.shown(file)}: {written} {reason}"

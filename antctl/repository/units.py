@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import errno
 import os
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from antctl.repository import files, helm, kustomizations, kustomize, tools
-from antctl.repository.checkout import KUSTOMIZATIONS, Checkout, real
+from antctl.repository.checkout import KUSTOMIZATIONS, MAX_DEPTH, Checkout, real
 from antctl.repository.outputs import Output
 from antctl.repository.unknowns import Unknown
 from runtime import manifestfiles
@@ -34,24 +36,33 @@ def of_folder(checkout: Checkout, skipped: Skipped) -> list[Unit]:
     found = list(_walk(checkout, checkout.folder, units))
     roots = {file.parent: file for file in found if file.name == helm.CHART and file.is_file()}
     roots |= {file.parent: file for file in found if file.name in KUSTOMIZATIONS}
-    applied = [roots[checkout.folder]] if checkout.folder in roots else _applied(checkout, roots)
+    top = roots.get(checkout.folder)
+    applied = [top] if top and top.name != helm.CHART else _applied(checkout, roots)
     outputs = tools.in_parallel(lambda file: _build(checkout, file), applied)
     units += (Unit(file, output, True) for file, output in zip(applied, outputs, strict=True))
     used = {file for output in outputs for file in output.files}
     for file in found:
         if used and real(file) in used:
             continue
-        if roots and not roots.keys().isdisjoint(file.parents):
-            if any(roots[each].name != helm.CHART for each in file.parents if each in roots):
+        if roots and (owners := _owners(file, roots)):
+            if any(each.name != helm.CHART for each in owners):
                 skipped["no kustomization lists it"].append(file)
         elif unit := _read(checkout, file, skipped):
             units.append(unit)
     return units
 
 
+def _owners(path: Path, roots: dict[Path, Path]) -> list[Path]:
+    """Return the kustomizations above a path, and the charts that it is a part of."""
+    above = (roots[each] for each in path.parents if each in roots)
+    return [each for each in above if each.name != helm.CHART or helm.is_part(path.relative_to(each.parent))]
+
+
 def _walk(checkout: Checkout, folder: Path, unreadable: list[Unit]) -> Iterator[Path]:
     """Yield the files and links of a folder, then those of its subfolders."""
     try:
+        if len(folder.parts) > MAX_DEPTH:
+            raise OSError(errno.ELOOP, f"it is nested more than {MAX_DEPTH} levels deep")
         entries = sorted(os.scandir(folder), key=lambda each: (each.is_dir(follow_symlinks=False), each.name))
     except OSError as error:
         text = f"{checkout.shown(folder)} cannot be read: {error.strerror}"
@@ -64,13 +75,18 @@ def _walk(checkout: Checkout, folder: Path, unreadable: list[Unit]) -> Iterator[
             continue
         if entry.is_dir(follow_symlinks=False):
             yield from _walk(checkout, path, unreadable)
-        elif not entry.name.startswith("."):  # left by editors and macOS
+        elif entry.name.startswith("."):  # most are the settings of tools, or left by editors and macOS
+            if entry.is_file(follow_symlinks=False) and re.search(
+                rb"(?m)^apiVersion:", files.head(path, 4096)
+            ):
+                yield path
+        elif entry.is_symlink() or entry.is_file():
             yield path
 
 
 def _applied(checkout: Checkout, roots: dict[Path, Path]) -> list[Path]:
     """Return the outermost kustomizations and charts that are not bases, components or libraries."""
-    outermost = [file for folder, file in roots.items() if roots.keys().isdisjoint(folder.parents)]
+    outermost = [file for folder, file in roots.items() if not _owners(folder, roots)]
     inputs = {
         real(file): kustomizations.inputs(file, checkout.contains)
         for file in outermost

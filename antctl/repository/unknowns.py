@@ -24,6 +24,7 @@ _IMAGE_FIELD: Final = re.compile(r"tag|digest|(image|.*Image)(s|Name|Tag|Digest)
 _WITHOUT_IMAGES: Final = re.compile(
     r".*(labels|selector)|ref", re.IGNORECASE
 )  # the tag of a ref is a version
+_NO_IMAGE: Final = re.compile(r"(network.?polic\w*|labels|ports?)':", re.IGNORECASE)  # a component so named
 _QUANTITIES: Final = frozenset({"limits", "requests"})
 
 
@@ -112,7 +113,7 @@ def _may_be_in(member: Member, namespace: str) -> bool:
 
 def subject_of(document: Document) -> str:
     """Return KIND/NAMESPACE/NAME, or KIND/NAME for an object without a Namespace."""
-    metadata = document.get("metadata") or {}
+    metadata = document["metadata"] if isinstance(document.get("metadata"), dict) else {}
     return "/".join(
         str(each) for each in (document["kind"], *map(metadata.get, ("namespace", "name"))) if each
     )
@@ -159,7 +160,7 @@ def _without_images(value: Any) -> Any:
 def _is_image_or_size(name: object, value: Any) -> bool:
     if name == "resources":
         return isinstance(value, dict) and value.keys() <= _QUANTITIES
-    return bool(_IMAGE_FIELD.fullmatch(str(name)))
+    return bool(_IMAGE_FIELD.fullmatch(str(name))) and not _NO_IMAGE.search(repr(value))
 
 
 def listing(unknowns: Iterable[Unknown]) -> str:
@@ -174,7 +175,8 @@ def listing(unknowns: Iterable[Unknown]) -> str:
             lines += (each.sentence for each in group)
         else:
             more = f"and {len(group) - MAX_LISTED} more. " if len(group) > MAX_LISTED else ""
-            lines += [*(each.located for each in group[:MAX_LISTED]), f"  {more}For each of these, {remedy}"]
+            advice = remedy.replace(SUBJECT, f"PATTERN, such as {shlex.quote(group[0].subject)}")
+            lines += [*(each.located for each in group[:MAX_LISTED]), f"  {more}For each of these, {advice}"]
     return "\n".join(map(inline, lines))
 
 

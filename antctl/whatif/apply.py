@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from antctl.repository import cluster, manifests, merge, workloads
+from antctl.repository.deployers import reference
 from antctl.repository.kinds import NAMESPACES, PODS, TIERS, Kind
 from antctl.repository.manifests import Entry
 from antctl.repository.state import Document, State
@@ -28,7 +29,7 @@ def in_unknown_namespaces(state: State, entries: Sequence[Entry], offline: bool)
     known.update(each.identity[2] for each in entries if each.kind is NAMESPACES)
     if offline:  # repositories often lack Namespace manifests
         known.update(each.identity[1] for each in entries if each.kind in (None, PODS))
-        known.update(str(one["metadata"].get("namespace")) for each in state.unknowns for one in each.inputs)
+        known.update(reference(one)[1] for each in state.unknowns for one in each.inputs)
     for entry in entries:
         if (namespace := entry.identity[1]) and namespace not in known:
             hint = f" (did you mean {near}?)" if (near := closest(namespace, known)) else ""

@@ -8,7 +8,7 @@ from typing import Any
 from antctl.repository import reader
 from antctl.repository.reader import Contents
 from antctl.repository.settings import Settings
-from antctl.repository.unknowns import subject_of
+from antctl.repository.unknowns import Hides, subject_of
 
 
 def document(api_version: str, kind: str, name: str, body: str = "") -> str:
@@ -37,7 +37,7 @@ def names(found: Contents) -> list[str]:
 
 
 def subjects(found: Contents) -> list[str]:
-    return sorted(each.subject for each in found.unknowns)
+    return sorted(each.subject for each in found.unknowns if each.hides is not Hides.CHANGES)
 
 
 def versions(found: Contents) -> set[tuple[str, str]]:
