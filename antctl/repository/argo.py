@@ -50,7 +50,7 @@ def follow_application(deployment: Deployment) -> None:
                 *(mapping(each).get("path") for each in items(options.get("fileParameters"))),
             ]
             local += [
-                {"path": os.path.normpath(str(source.get("path") or "."))},
+                {"path": "path" in source and os.path.normpath(str(source["path"] or "."))},
                 names,
                 [{"path": f"{source.get('path')}/{each}"} for each in names],
             ]

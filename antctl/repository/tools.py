@@ -22,7 +22,7 @@ SECONDS: Final = 120
 _MAX_THREADS: Final = 8
 _HOMES: Final = ("HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME", "HELM_PLUGINS")
 # The parts of errors that quote literals, inline patches and --set values, which may be secret.
-_QUOTED_VALUES: Final = re.compile(r"(literal sources|with config:|JSON patch from|--set data:).*")
+_QUOTED_VALUES: Final = re.compile(r"(with config:) `[^`]*`|(literal sources|JSON patch from|--set data:).*")
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -87,7 +87,7 @@ def run(command: Sequence[str | Path], scratch: Path) -> str:
         message = " ".join(
             line.strip() for line in lines if not line.startswith(("# Warning", "Use --debug"))
         )
-        message = _QUOTED_VALUES.sub(r"\1 (values omitted)", message)
+        message = _QUOTED_VALUES.sub(r"\1\2 (values omitted)", message)
         raise ToolError(message.partition(" goroutine ")[0].strip(), invalid=done.returncode == 1)
     return output.decode(errors="replace")
 

@@ -13,7 +13,7 @@ from antctl.repository import digests, files, tools
 from antctl.repository.checkout import Checkout, real
 from antctl.repository.unknowns import SUBJECT, Hides, Unknown, fingerprint
 
-_DATA: Final = (".yaml", ".yml", ".json", ".env", ".tfvars", ".toml", ".properties", ".txt")
+_DATA: Final = (".yaml", ".yml", ".json", ".env", ".tfvars")
 _OTHER_TOOLS: Final = re.compile(
     r"(docker-)?compose.*|package(-lock)?\.json|pnpm-.*|renovate.*|mkdocs.*|Taskfile.*"
 )
@@ -22,8 +22,8 @@ _SUBMODULE: Final = re.compile(r"^\s*path\s*=\s*(.+?)\s*$", re.MULTILINE)
 
 def may_read_files(unknown: Unknown) -> bool:
     """Return whether an unknown may take input from files, and not only from the objects that it names."""
-    is_remote_chart = unknown.subject.startswith("Helm") and unknown.inputs and not unknown.digest
-    return unknown.hides is Hides.ANYTHING and not is_remote_chart
+    is_remote = unknown.subject.startswith(("Helm", "Application/", "Kustomization/")) and not unknown.digest
+    return unknown.hides is Hides.ANYTHING and not is_remote
 
 
 def data_files(checkout: Checkout, used: Collection[Path], reader: Unknown) -> Iterator[Unknown]:

@@ -585,6 +585,9 @@ def test_removing_the_last_kustomization_does_not_pass(capsys: pytest.CaptureFix
 def test_an_entry_point_of_flux_may_list_files_of_other_folders() -> None:
     files = {"cluster/kustomization.yaml": "resources: [../base/a.yaml]", "apps/p.yaml": policy("p")}
     assert names(scan(write("flux", files | {"base/a.yaml": flux("apps", "./apps")}))) == ["p"]
+    patched = {"cluster/kustomization.yaml": "{resources: [a.yaml], patches: [{path: ../base/patch.yaml}]}"}
+    patched |= {"cluster/a.yaml": flux("apps", "./none"), "base/patch.yaml": flux("apps", "./apps")}
+    assert names(scan(write("patched", files | patched))) == ["p"]
     (unknown,) = scan(write("kubectl", files | {"base/a.yaml": policy("q")}) + "/cluster").unknowns
     assert unknown.invalid
 
