@@ -17,6 +17,7 @@ from antctl.repository.unknowns import Hides, Unknown, subject_of
 from computation.reachability.members import OTHER_NAMESPACE
 from computation.whatif.report import Report
 from computation.whatif.services import Rerouted
+from runtime.text import abbreviate
 
 _VERSIONS: Final = ("app.kubernetes.io/version", "helm.sh/chart")  # labels that change with an image
 _SERVICES: Final = WORDS["service"]
@@ -127,3 +128,13 @@ def affecting(unchanged: Sequence[Unknown], is_edited: bool, found: Report) -> l
         return unknown.hides is Hides.ANYTHING and is_edited
 
     return list(filter(matters, unchanged))
+
+
+def unaffected(unknowns: Sequence[Unknown], reported: Sequence[Unknown]) -> Iterator[str]:
+    """Yield a note on the unknowns that do not matter, with the invalid ones first."""
+    ordered = sorted(unknowns, key=lambda each: not each.invalid)
+    subjects = dict.fromkeys(each.subject for each in ordered if each.hides is not Hides.CHANGES)
+    for each in reported:
+        subjects.pop(each.subject, None)
+    if subjects:
+        yield f"not understood, but not affected by the change: {abbreviate(list(subjects), 3)}"

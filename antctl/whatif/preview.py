@@ -121,14 +121,7 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
     if not request.origin:
         usage.mark(session, found, now, then)
     notes += now.notes + then.notes + [each.message for each in found.findings]
-    listed = {each.subject for each in unknowns}
-    others = sorted((*incoming, *then.unknowns), key=lambda each: not each.invalid)
-    if ignored := list(
-        dict.fromkeys(
-            each.subject for each in others if each.subject not in listed and each.hides is not Hides.CHANGES
-        )
-    ):
-        notes.append(f"not understood, but not affected by the change: {abbreviate(ignored, 3)}")
+    notes += doubts.unaffected([*incoming, *then.unknowns], unknowns)
     added = {id(each) for each in incoming if each.hides is Hides.ANYTHING}
     return Outcome(found, list(dict.fromkeys(notes)), unknowns, added.isdisjoint(map(id, changing)))
 
