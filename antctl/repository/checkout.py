@@ -122,6 +122,11 @@ class Checkout:
         counts = Counter(_normalized(url) for url, path in claims if url and self.resolve(path))
         self._assumed = {url for url, count in counts.items() if count == max(counts.values())}
 
+    @property
+    def is_identified(self) -> bool:
+        """Whether the repository's URL is known or assumed."""
+        return bool(self._remotes or self._assumed)
+
     def is_source(self, url: str, path: str, bootstrap: bool = False) -> bool:
         """Return whether a source is this repository. ``url`` is empty if the source is not defined here.
 

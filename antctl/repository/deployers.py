@@ -163,10 +163,14 @@ class Deployment:
         paths = list(
             digests.deployed_paths(self.checkout, json.dumps(local, default=str, ensure_ascii=False))
         )
-        if self.is_local and {"path": "."} in items(local):
+        deploys_root = {"path": "."} in items(local)
+        if deploys_root and self.is_local:
             paths.append(self.checkout.root)
         # Without a digest, a cluster's copies of the inputs show whether anything changes.
         digest = digests.of_paths(self.checkout, paths) if paths else ""
+        if deploys_root and not (self.is_local or self.checkout.is_identified):
+            digest = str(self.checkout.root)  # it may be this repository, so it always counts as changed
+            reason += " as far as one can tell without a Git remote"
         remedy = f"render it and name the output as a further path, then add --exclude {SUBJECT}"
         unknown = Unknown(
             subject, f"{subject} {reason}", remedy, inputs=inputs, digest=digest, source=self.source

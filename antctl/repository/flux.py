@@ -40,7 +40,8 @@ def follow_kustomization(deployment: Deployment) -> None:
             )
         else:
             reason = f"deploys {path} from {target[0]} {target[2]}, which is not this checkout"
-            deployment.give_up(reason, targets, local={"path": path})
+            written = os.path.normpath(path) if target[0] == "GitRepository" else path.removesuffix(".")
+            deployment.give_up(reason, targets, local={"path": written})
         return
     edits = {name: spec[name] for name in ("namePrefix", "nameSuffix") if spec.get(name)}
     edits |= {"namespace": spec["targetNamespace"]} if spec.get("targetNamespace") else {}

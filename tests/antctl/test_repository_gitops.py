@@ -730,3 +730,10 @@ def test_sigterm_stops_the_build_and_deletes_its_copy() -> None:
         assert process.wait() == 130
     assert os.listdir("tmp") == [".keep"]
     assert not Path("/proc", Path("started").read_text().strip()).exists()
+
+
+def test_a_root_path_may_be_this_repository_if_no_remote_tells() -> None:
+    deployer = flux("a", "./", source="sourceRef: {kind: GitRepository, name: repo}")
+    for folder, text in (("old", PORT), ("new", policy("p"))):
+        write(folder, {"c/ks.yaml": git_source(name="repo") + deployer, "p.yaml": text})
+    assert main.run(["antctl", "what-if", "--prune", "--from", "old/c", "-f", "new/c"]) == 1
