@@ -341,7 +341,8 @@ HIDDEN = {
         ["80"],
     ),
     "root of another repository": (
-        {"ks.yaml": flux("a", "./", source=OURS.replace("flux-system", "b")) + git_source(name="b")},
+        {"ks.yaml": flux("a", "./", source=OURS.replace("flux-system", "b")) + git_source(name="b")}
+        | {".git/config": '[remote "origin"]\nurl = https://git.example.com/ours'},
         "Kustomization/flux-system/a",
         ["team/"],
     ),
