@@ -11,7 +11,7 @@ from antctl.repository.checkout import Checkout
 from antctl.repository.deployers import Catalog, Deployment, reference
 from antctl.repository.outputs import Output, items, mapping
 from antctl.repository.sources import Source
-from antctl.repository.unknowns import Hides, Unknown, fingerprint, subject_of
+from antctl.repository.unknowns import SUBJECT, Hides, Unknown, fingerprint, subject_of
 from antctl.repository.variables import Variables
 from runtime.manifestfiles import Document
 
@@ -164,6 +164,10 @@ class Deployer:
                 follow(deployment)
         except (OSError, TypeError, ValueError) as error:  # fields of any type come from the repository
             deployment.give_up(f"cannot be followed: {error}", local=deployment.spec)
+        if deployment.spec.get("suspend") is True:  # the cluster may lag behind the repository
+            subject = subject_of(document)
+            text, remedy = f"{subject} is suspended", f"compare with the cluster, or add --exclude {SUBJECT}"
+            deployment.output.unknowns.append(Unknown(subject, text, remedy, Hides.CHANGES, source=source))
         return deployment
 
     def _prepare(self, output: Output, variables: Variables, subfolder: str, deployer: str = "") -> Output:

@@ -43,6 +43,7 @@ _OPAQUE: Final = (
     b"-----BEGIN PGP",
     b"-----BEGIN AGE",
     b"age-encryption",
+    b"$ANSIBLE_VAULT",
     b"version https://git-lfs",
 )
 _TEMPLATES: Final = (
@@ -110,10 +111,7 @@ def parse(text: str, shown: str, subject: str, *, listed: bool = True) -> Output
             reject(error, text)
         return output
     if not listed and documents and all(isinstance(each, str) for each in documents):
-        if not text.startswith("$ANSIBLE_VAULT"):
-            output.unknowns.append(
-                Unknown(subject, f"{shown} holds only text, which may be encoded", _DECRYPT)
-            )
+        output.unknowns.append(Unknown(subject, f"{shown} holds only text, which may be encoded", _DECRYPT))
         return output
     if not listed and not any(
         _is_manifest(each, shown) for document in documents for each in items(document)

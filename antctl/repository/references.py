@@ -8,7 +8,7 @@ from antctl.repository.state import State
 from antctl.repository.unknowns import Unknown
 from apis.antrea.policies import AntreaPolicy
 from apis.kubernetes.core import Service
-from computation.reachability.references import missing_references
+from computation.lint.references import missing_references
 from computation.reachability.snapshot import Snapshot
 from computation.whatif.findings import fields, title, uses_namespace_labels
 

@@ -16,6 +16,7 @@ from antctl.repository.unknowns import Hides
 from antctl.verify.expectations import ASSUMED, EVERYTHING, Side, Suite, Term, errors_at
 from apis.addresses import to_bytes
 from apis.wildcards import Wildcard
+from computation.lint.references import API_SERVICE
 from computation.pods import ENDED, pod_labels
 from computation.reachability import dimensions
 from computation.reachability.building import Hints, Options, build
@@ -34,7 +35,6 @@ from computation.reachability.members import (
     in_words,
 )
 from computation.reachability.peers import PeerSelector
-from computation.reachability.references import API_SERVICE
 from computation.reachability.rules import Net
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import ALL, NONE, ConnectionSet, Dimension, union

@@ -18,12 +18,12 @@ from apis.labels import EQUALS, EXISTS, Requirement, Selector
 from computation.index import LabelIndex
 from computation.lint import dns, specs
 from computation.lint.findings import POLICY_TYPES, Check, Finding
+from computation.lint.references import API_SERVICE
 from computation.lint.specs import OF_NAMESPACE
 from computation.lint.spelling import Vocabulary
 from computation.pods import pod_labels
 from computation.reachability.members import ENTITY, NODE, POD
 from computation.reachability.peers import PeerSelector, label_text
-from computation.reachability.references import API_SERVICE
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.snapshot import NAME_LABEL, Snapshot
 from computation.reachability.standins import required_labels

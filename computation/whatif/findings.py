@@ -12,8 +12,8 @@ from apis.antrea.policies import AntreaPolicy
 from apis.kubernetes.clusterpolicies import ClusterPolicy
 from apis.kubernetes.core import Service
 from apis.kubernetes.networking import NetworkPolicy
+from computation.lint.references import missing_references
 from computation.reachability.members import OTHER_NAMESPACE
-from computation.reachability.references import missing_references
 from computation.reachability.snapshot import NAME_LABEL, ObjectKey, Snapshot
 
 NOTE: Final = "Note"

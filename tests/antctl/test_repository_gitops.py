@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-import os
-import re
-import signal
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -16,62 +12,23 @@ import yaml
 from antctl import main
 from antctl.repository.sources import place
 from antctl.repository.unknowns import Hides
-from tests.deploy import helm
-from tests.kubernetes import binaries
+from tests.support import gitops
+from tests.support.gitops import (
+    CIPHERTEXT,
+    OURS,
+    URL,
+    application,
+    chart,
+    flux,
+    git_source,
+    release,
+    secret,
+    settings,
+)
 from tests.support.repositories import document, names, policy, scan, subjects, versions, write
-from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.kubernetes
-
-URL = "https://git.example.com/team/repo"
-OURS = "sourceRef: {kind: GitRepository, name: flux-system}"
-CIPHERTEXT = "ENC[AES256_GCM,data:{},type:str]"
-
-
-@pytest.fixture(autouse=True)
-def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PATH", f"{binaries.require('kubectl').parent}:{helm.require().parent}:{os.defpath}")
-    monkeypatch.setenv("KUBECONFIG", os.devnull)
-    monkeypatch.chdir(tmp_path)
-
-
-def flux(name: str, path: str, more: str = "", source: str = OURS) -> str:
-    spec = f"spec: {{path: {path}, interval: 1h, {source}, {more}}}"
-    return document(
-        "kustomize.toolkit.fluxcd.io/v1", "Kustomization", f"{name}, namespace: flux-system", spec
-    )
-
-
-def git_source(more: str = "", name: str = "flux-system", url: str = URL) -> str:
-    spec = f"spec: {{url: '{url}', {more}}}"
-    return document("source.toolkit.fluxcd.io/v1", "GitRepository", f"{name}, namespace: flux-system", spec)
-
-
-def release(spec: str) -> str:
-    return document("helm.toolkit.fluxcd.io/v2", "HelmRelease", "web, namespace: shop", f"spec: {{{spec}}}")
-
-
-def application(name: str, source: str, destination: str = "namespace: shop", url: str = URL) -> str:
-    spec = f"spec: {{source: {{repoURL: '{url}', {source}}}, destination: {{{destination}}}}}"
-    return document("argoproj.io/v1alpha1", "Application", f"{name}, namespace: argocd", spec)
-
-
-def secret(value: str) -> str:
-    body = f"stringData: {{APP: '{CIPHERTEXT.format(value)}'}}\nsops: {{mac: {value}}}"
-    return document("v1", "Secret", "secrets, namespace: flux-system", body)
-
-
-def chart(folder: str = "chart", template: str = "") -> dict[str, str]:
-    return {
-        f"{folder}/Chart.yaml": "{apiVersion: v2, name: web, version: 1.0.0}",
-        f"{folder}/values.yaml": "{app: default, image: {tag: one}}",
-        f"{folder}/templates/a.yaml": template or policy("'{{ .Release.Name }}-{{ .Values.app }}'"),
-    }
-
-
-def settings(value: str, name: str = "settings") -> str:
-    return document("v1", "ConfigMap", f"{name}, namespace: flux-system", f"data: {{APP: {value}}}")
-
+programs = gitops.programs
+pytestmark = [pytest.mark.kubernetes, pytest.mark.usefixtures("programs")]
 
 APP = {"app/a.yaml": policy("a")}
 FROM_SETTINGS = "postBuild: {substituteFrom: [{kind: ConfigMap, name: settings}]}"
@@ -634,107 +591,3 @@ def test_argo_cd_does_not_apply_a_skipped_manifest() -> None:
     skipped = policy("b, annotations: {argocd.argoproj.io/hook: Skip}")
     write("repo", {"c/a.yaml": application("a", "path: app"), "app/p.yaml": policy("a") + skipped})
     assert names(scan("repo")) == ["shop/a"]
-
-
-PORT = policy("p", "ingress: [{ports: [{port: 5432}]}]")
-FROM_VALUES = "chartRef: {kind: OCIRepository, name: web}, valuesFrom: [{kind: Secret, name: values}]"
-ENCRYPTED_RELEASE = release(f"{FROM_VALUES}, values: {{a: '{CIPHERTEXT.format('a')}'}}") + "sops: {mac: a}"
-VALUES = document("v1", "Secret", "values, namespace: shop", "stringData: {values.yaml: 'port: 5432'}")
-DROP = document(
-    "crd.antrea.io/v1beta1",
-    "ClusterNetworkPolicy",
-    "drop",
-    "spec: {priority: 1, appliedTo: [{podSelector: {}}], ingress: [{action: Drop}]}",
-)
-STAGED = "commonMetadata: {annotations: {policy.antrea.io/enforcement: audit}}"
-ASKS = '{{ define "has" }}{{ .Capabilities.APIVersions.Has "example.com/v1" }}{{ end }}'
-# Each repository has a change that matters if 5432 becomes 22, or if the marked text is added.
-HIDDEN_CHANGES = {
-    "sealed values": {
-        "a.yaml": release(FROM_VALUES)
-        + document("bitnami.com/v1alpha1", "SealedSecret", "values", "spec: {encryptedData: {a: Ag5432}}")
-    },
-    "values of an encrypted release": {"a.yaml": ENCRYPTED_RELEASE, "values.yaml": VALUES},
-    "values of a remote base": {
-        "kustomization.yaml": "resources: ['https://base.invalid/a', v.yaml]",
-        "v.yaml": VALUES,
-    },
-    "a path that a template computes": {"t/p.yaml.j2": policy("{{ name }}"), "vars/main.yaml": "port: 5432"},
-    "a plugin at the root": {".git/config": f'[remote "origin"]\nurl = {URL}', "p.yaml": PORT}
-    | {"c/a.yaml": application("a", "path: ., plugin: {}")},
-    "a common annotation": {"c/ks.yaml": flux("a", "app", f"<<{STAGED}>>"), "app/p.yaml": DROP},
-    "a manifest below a chart": chart(".") | {"k8s/p.yaml": PORT},
-    "values in another folder": chart() | {"envs/prod.yaml": "app: a5432"},
-    "a helper that asks the cluster": chart(
-        template=f'{{{{ if eq (include "has" .) "true" }}}}\n{PORT}{{{{ end }}}}'
-    )
-    | {"chart/templates/_helpers.tpl": ASKS},
-    "a chart's crds": chart() | {"chart/crds/p.yaml": PORT.replace("{}", "{matchLabels: {a: b}}")},
-    "a kustomization beside a chart": chart("app")
-    | {"c/a.yaml": application("a", "path: app"), "app/kustomization.yaml": "resources: [p.yaml]"}
-    | {"app/p.yaml": PORT},
-    "a dot file": {"a.yaml": policy("a"), ".p.yaml": PORT},
-    "a file named like an ignored folder": {"c/ks.yaml": flux("a", "app"), ".sourceignore": "test*/"}
-    | {"app/test-db.yaml": PORT},
-    "a ytt comment": {"a.yaml": f"#@ if port == 5432:\n{policy('a')}#@ end\n"},
-    "a component named images": {"a.yaml": release(f"{FROM_VALUES}, values: {{images: {{port: 5432}}}}")},
-}
-
-
-@pytest.mark.parametrize("files", HIDDEN_CHANGES.values(), ids=list(HIDDEN_CHANGES))
-def test_a_change_in_an_unusual_place_does_not_pass(files: dict[str, str]) -> None:
-    for folder in ("old", "same"):
-        write(folder, {name: re.sub("<<.*>>", "", text) for name, text in files.items()})
-    write("new", {name: re.sub("<<|>>", "", text.replace("5432", "22")) for name, text in files.items()})
-    words = ["antctl", "what-if", "--prune", "--from", "old", "-f"]
-    assert main.run([*words, "same"]) == 0
-    assert main.run([*words, "new"]) != 0
-
-
-def test_a_submodule_that_is_not_checked_out_is_unknown() -> None:
-    write("repo", {"c/ks.yaml": flux("a", "app"), ".gitmodules": '[submodule "app"]\n\tpath = app\n'})
-    Path("repo/app").mkdir()
-    assert subjects(scan("repo")) == ["app"]
-
-
-def test_a_wildcard_for_paths_excludes_no_object(capsys: pytest.CaptureFixture[str]) -> None:
-    write("repo", {"a.yaml": policy("latest"), "test/a.yaml": policy("b")})
-    assert main.run(["antctl", "lint", "--from", "repo", "--exclude", "*test*"]) == 0
-    assert "Policies: 1," in capsys.readouterr().out
-
-
-def test_links_in_a_cycle_end_the_walk_of_a_chart() -> None:
-    write("repo", chart())
-    for name in "ab":
-        Path("repo/chart", name).symlink_to(".")
-    assert "chart" in subjects(scan("repo"))
-
-
-def test_an_error_of_kustomize_does_not_quote_a_secret() -> None:
-    write("repo", {"kustomization.yaml": "secretGenerator: [{name: a, literals: [key=private, broken]}]"})
-    (unknown,) = scan("repo").unknowns
-    assert ("literal sources" in unknown.text, "private" in unknown.text) == (True, False)
-
-
-def test_sigterm_stops_the_build_and_deletes_its_copy() -> None:
-    write(".", {"repo/kustomization.yaml": "resources: [a.yaml]", "repo/a.yaml": VALUES, "tmp/.keep": ""})
-    write(".", {"bin/kubectl": "#!/bin/sh\necho $$ >started.new; mv started.new started; exec sleep 600\n"})
-    Path("bin/kubectl").chmod(0o755)
-    environment = os.environ | {
-        "PATH": f"{Path('bin').resolve()}:{os.defpath}",
-        "TMPDIR": os.path.abspath("tmp"),
-    }
-    command = [Path(sys.executable).with_name("antctl"), "lint", "--from", "repo"]
-    with subprocess.Popen(command, env=environment) as process:
-        wait_until(Path("started").exists, "the build runs")
-        process.send_signal(signal.SIGTERM)
-        assert process.wait() == 130
-    assert os.listdir("tmp") == [".keep"]
-    assert not Path("/proc", Path("started").read_text().strip()).exists()
-
-
-def test_a_root_path_may_be_this_repository_if_no_remote_tells() -> None:
-    deployer = flux("a", "./", source="sourceRef: {kind: GitRepository, name: repo}")
-    for folder, text in (("old", PORT), ("new", policy("p"))):
-        write(folder, {"c/ks.yaml": git_source(name="repo") + deployer, "p.yaml": text})
-    assert main.run(["antctl", "what-if", "--prune", "--from", "old/c", "-f", "new/c"]) == 1
