@@ -30,7 +30,7 @@ from agent.config.proxy import AntreaProxy
 from agent.config.secondarynetwork import LINK_NAME, SecondaryNetwork
 from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
-from agent.net.model import IPNetwork, TrafficMode, TunnelUse
+from agent.net.model import Acceleration, IPNetwork, TrafficMode, TunnelUse
 from agent.net.wellknown import TUNNEL_PORTS
 from compat.deprecation import warn_renamed
 from runtime import config, log, periods, tls
@@ -254,6 +254,11 @@ class AgentConfig(DaemonConfig):
     """How long a controller may be silent before the agent switches to another replica, from `500ms` to
     `60s`. The only controller gets at least 10 s. See
     [failure detection](docs/operations/failure-detection.md)."""
+    ovs_acceleration: Defaulted[Annotated[str, spellings(*(mode.value for mode in Acceleration))]] = "none"
+    """How to speed up the userspace datapath: `none`, `segmentationOffload` or `afxdp`."""
+    afxdp_max_pods: int = 4
+    """With `ovsAcceleration: afxdp`, how many Pods of a Node get an AF_XDP port if they ask for one. Each
+    port takes 78 MB of ovs-vswitchd's memory."""
 
     @property
     def metrics(self) -> bool:
@@ -265,6 +270,10 @@ class AgentConfig(DaemonConfig):
     def heartbeat_seconds(self) -> float:
         """How long a controller may be silent before the agent switches to another replica."""
         return periods.HEARTBEAT.seconds(self.controller_heartbeat_timeout)
+
+    @property
+    def acceleration(self) -> Acceleration:
+        return Acceleration(self.ovs_acceleration)
 
     @property
     def encryption(self) -> str:

@@ -55,6 +55,14 @@ class PodInterface:
         return THIS_MACHINE if self.external else (self.namespace, self.pod)
 
 
+class Acceleration(enum.Enum):
+    """The values of ovsAcceleration: how the userspace datapath exchanges packets with devices."""
+
+    NONE = "none"
+    SEGMENTATION_OFFLOAD = "segmentationOffload"
+    AF_XDP = "afxdp"
+
+
 class TunnelUse(enum.Enum):
     """What a Node has a tunnel port for."""
 
@@ -164,6 +172,7 @@ class NodeConfig:
     transport_mtu: int = 0
     egress_mtu: int = 0  # of a tunnel that only Egress uses, for which ``mtu`` leaves no room; otherwise 0
     egress_problem: str = ""  # why this host cannot run Egress, although the settings enable it
+    acceleration: Acceleration = Acceleration.NONE  # of the userspace datapath
 
     @property
     def tunnel_use(self) -> TunnelUse:

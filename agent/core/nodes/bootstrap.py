@@ -58,6 +58,7 @@ def node_settings(settings: Settings, bridge: OVSBridge) -> NodeSettings:
         ovs_run_dir=bridge.database.run_dir,
         bridge=value.ovs_bridge,
         datapath_type=value.ovs_datapath_type,
+        acceleration=value.acceleration,
         host_gateway=value.host_gateway,
         tunnel=value.tunnel_name,
         tunnel_type=value.tunnel_type,

@@ -20,7 +20,7 @@ from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.host.gateway import configure_gateway, mac_until_reboot, settings_of, with_prefix, write_settings
 from agent.host.netlink import Netlink
 from agent.host.transport import MissingPrerequisite, Transport, find_transport
-from agent.net.model import IPNetwork, NodeConfig, TrafficMode, TunnelUse
+from agent.net.model import Acceleration, IPNetwork, NodeConfig, TrafficMode, TunnelUse
 from agent.net.mtu import MINIMUM_MTU, pod_mtu
 from agent.net.tunnels import Tunnels
 from runtime import log
@@ -38,6 +38,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     ovs_run_dir: Path = Path("/var/run/openvswitch")  # ovsRunDir
     bridge: str = "br-int"  # ovsBridge
     datapath_type: str = "system"  # ovsDatapathType: system or netdev
+    acceleration: Acceleration = Acceleration.NONE  # ovsAcceleration
     host_gateway: str = "antrea-gw0"  # hostGateway
     tunnel: str = "antrea-tun0"
     tunnel_type: str = "geneve"  # tunnelType
@@ -140,6 +141,7 @@ async def prepare_node(
         tunnel_port=settings.tunnel_port,
         tunnel_packets_from_pods=settings.tunnel_packets_from_pods,
         userspace_datapath=bridge.userspace,
+        acceleration=settings.acceleration,
         meters=meters,
         mtu=mtu,
         traffic_mode=settings.traffic_mode,
