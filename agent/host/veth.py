@@ -22,7 +22,7 @@ from agent.host import ipv6
 from agent.host.gateway import FAMILY, LinkNotFound, link_index
 from agent.host.hostrules import HOST_ENDS
 from agent.host.netlink import open_namespace
-from agent.host.offload import disable_checksum_offload
+from agent.host.offload import Offloads
 from agent.net.model import IPAddress, IPInterface
 
 _IFA_F_NODAD = 0x02
@@ -133,10 +133,12 @@ def configure(
     addresses: Sequence[IPInterface],
     gateways: Sequence[IPAddress],
     *,
-    checksum_offload: bool,
+    offloads: Offloads = Offloads.ALL,
+    checksum_offload: bool = True,
 ) -> None:
-    """Add the Pod interface's addresses, bring it up and add default routes. The userspace datapath needs
-    ``checksum_offload`` off, so that the kernel computes checksums.
+    """Add the Pod interface's addresses, set its offloads, bring it up and add default routes.
+
+    ``checksum_offload=False`` is the same as ``offloads=Offloads.NONE``.
     """
     index = link_index(ipr, ifname)
     if any(address.version == 6 for address in addresses):
@@ -148,8 +150,7 @@ def configure(
             else {"broadcast": str(address.network.broadcast_address)}
         )
         ipr.addr("add", index=index, address=str(address.ip), prefixlen=address.network.prefixlen, **options)
-    if not checksum_offload:
-        disable_checksum_offload(ifname)
+    (offloads if checksum_offload else Offloads.NONE).apply(ifname)
     ipr.link("set", index=index, state="up")
     for gateway in gateways:
         ipr.route("replace", family=FAMILY[gateway.version], dst="default", gateway=str(gateway), oif=index)

@@ -40,6 +40,7 @@ from agent.datapath.ovs.bridge import OVSBridge, random_mac
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.host import veth
 from agent.host.netlink import Netlink, NetworkNamespaceGone
+from agent.host.offload import Offloads
 from agent.net.model import IPAddress, IPInterface, NodeConfig, PodInterface, PoolSubnet
 from agent.net.wellknown import POOL_MAC_PREFIX
 from runtime import log
@@ -85,8 +86,7 @@ class PodAttacher:
         self._mirrors = mirrors
         self._offline = offline
         self._policy_wait_timeout = policy_wait_timeout
-        # The userspace datapath does not fill in checksums that the pod's kernel leaves to "hardware".
-        self._checksum_offload = not (node.userspace_datapath or disable_tx_checksum_offload)
+        self._offloads = Offloads.of_pods(node, disabled=disable_tx_checksum_offload)
         self._announcements: set[asyncio.Task[None]] = set()
 
     @property
@@ -164,9 +164,7 @@ class PodAttacher:
             lambda ipr: veth.create_pair(ipr, name, request.ifname, request.netns, mac, mtu)
         )
         await self._parts.netlink.run(
-            lambda ipr: veth.configure(
-                ipr, request.ifname, addresses, gateways, checksum_offload=self._checksum_offload
-            ),
+            lambda ipr: veth.configure(ipr, request.ifname, addresses, gateways, offloads=self._offloads),
             request.netns,
         )
         interface = PodInterface(

@@ -147,7 +147,7 @@ class ChainedAttacher(PodAttacher):
                 ipr,
                 request.ifname,
                 with_ipv6=any(ip.version == 6 for ip in ips),
-                checksum_offload=self._checksum_offload,
+                offloads=self._offloads,
             ),
             request.netns,
         )

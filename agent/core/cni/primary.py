@@ -13,7 +13,7 @@ from pyroute2 import IPRoute
 
 from agent.host import ipv6, veth
 from agent.host.gateway import link_index
-from agent.host.offload import disable_checksum_offload
+from agent.host.offload import Offloads
 from agent.host.routes import VIRTUAL_MAC
 
 _MAIN_TABLE = 254
@@ -61,15 +61,21 @@ def take_host_end(ipr: IPRoute, name: str) -> None:
         ipr.flush_routes(family=family, table=_MAIN_TABLE, oif=index)
 
 
-def configure_pod_end(ipr: IPRoute, ifname: str, *, with_ipv6: bool, checksum_offload: bool) -> None:
+def configure_pod_end(
+    ipr: IPRoute,
+    ifname: str,
+    *,
+    with_ipv6: bool,
+    offloads: Offloads = Offloads.ALL,
+    checksum_offload: bool = True,
+) -> None:
     """Add static neighbors for the Pod's IPv6 next hops, since the host end no longer responds. OVS handles
-    ARP. For ``checksum_offload``, see ``veth.configure``.
+    ARP. For ``offloads`` and ``checksum_offload``, see ``veth.configure``.
     """
     index = link_index(ipr, ifname)
     if with_ipv6:
         ipv6.switch_on("lo", ifname)
-    if not checksum_offload:
-        disable_checksum_offload(ifname)
+    (offloads if checksum_offload else Offloads.NONE).apply(ifname)
     for route in ipr.get_routes(family=socket.AF_INET6, table=_MAIN_TABLE):
         if route.get("oif") == index and route.get("gateway"):
             ipr.neigh(

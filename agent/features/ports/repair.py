@@ -21,6 +21,7 @@ from agent.features.ports.desired import DesiredPort
 from agent.host import veth
 from agent.host.linkstates import link_states
 from agent.host.netlink import NetworkNamespaceGone
+from agent.host.offload import Offloads
 from agent.net.model import PodInterface
 from runtime import log
 
@@ -137,7 +138,7 @@ class PortRepair:
 
     def _configure(self, pod: PodInterface, ipr: IPRoute) -> None:
         node = self._agent.node
-        offload = not (node.userspace_datapath or self._agent.settings.config.disable_tx_checksum_offload)
-        veth.configure(ipr, pod.ifname, *addressing(node, pod.ips, pod.subnet), checksum_offload=offload)
+        offloads = Offloads.of_pods(node, disabled=self._agent.settings.config.disable_tx_checksum_offload)
+        veth.configure(ipr, pod.ifname, *addressing(node, pod.ips, pod.subnet), offloads=offloads)
         if node.egress_mtu:
             set_route_mtu(pod, node.egress_mtu, ipr)

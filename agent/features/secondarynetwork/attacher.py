@@ -33,6 +33,7 @@ from agent.features.secondarynetwork.store import Interface, Store
 from agent.host import veth
 from agent.host.gateway import FAMILY, link_index
 from agent.host.netlink import NetworkNamespaceGone
+from agent.host.offload import Offloads
 from agent.net.model import IPAddress, PodInterface
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
@@ -144,18 +145,17 @@ class Attacher:
         gateways = [each.gateway for each in pooled]
         gateways += [ip_address(each.gateway) for each in ipam.addresses if each.gateway]
         if interface.device is not None:
-            offload = True
+            offloads = Offloads.ALL
             await self._devices.move_to_pod(interface.device, interface, mtu)
         else:
-            offload = not (
-                self._agent.node.userspace_datapath or self._agent.settings.config.disable_tx_checksum_offload
-            )
+            disabled = self._agent.settings.config.disable_tx_checksum_offload
+            offloads = Offloads.of_pods(self._agent.node, disabled=disabled)
             await self._connect(
                 interface, network.vlan or max((each.vlan for each in pooled), default=0), mtu
             )
 
         def configure(ipr: IPRoute) -> list[str]:
-            veth.configure(ipr, ifname, addresses, (), checksum_offload=offload)
+            veth.configure(ipr, ifname, addresses, (), offloads=offloads)
             return [route.dst for route in ipam.routes if not _add_route(ipr, ifname, route, gateways)]
 
         if skipped := await self._host.run(configure, netns):
