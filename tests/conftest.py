@@ -18,7 +18,7 @@ from tests.vm import cluster as vm
 
 pytest_plugins = [
     "tests.support.reports",
-    "tests.support.suricata",
+    "tests.support.imageprograms",
     "tests.support.tiers",
     "tests.support.parts",  # imports the previous one
     "tests.support.virtualtime",

@@ -101,7 +101,7 @@ async def create_database(node: NodeDirectory) -> None:
     """Create the OVSDB file if it is missing. A restarted node keeps its ports."""
     database = node.ovs / "conf.db"
     if not database.exists():
-        await run([program("ovsdb-tool"), "create", str(database), str(SCHEMA)])
+        await run([program("ovsdb-tool"), "create", str(database)])  # with the schema of its own version
 
 
 def _vsctl(node: NodeDirectory) -> list[str]:

@@ -79,7 +79,7 @@ class OpenVSwitch:
         self.run_dir.mkdir(parents=True)
         self.namespace.create()
         try:
-            run("ovsdb-tool", "create", str(self.run_dir / "conf.db"), SCHEMA)
+            run("ovsdb-tool", "create", str(self.run_dir / "conf.db"))
             self.start_ovsdb()
             self.vsctl("--no-wait", "init")
             self.start_vswitchd()
