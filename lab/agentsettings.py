@@ -8,7 +8,7 @@ from typing import Any
 
 from agent import config
 from lab.errors import LabError
-from runtime import userfiles
+from runtime import userfiles, yamlwriting
 from runtime.errors import ConfigurationError
 
 Settings = Mapping[str, Any]
@@ -24,6 +24,14 @@ def read_controller(path: Path) -> dict[str, Any]:
     from controller.config import load  # imported lazily, since it loads the API server
 
     return _read(path, lambda name: load(name, (), strict=True))
+
+
+def check(settings: Settings) -> None:
+    """Raise LabError if the agents would reject these settings."""
+    try:
+        config.parse(yamlwriting.dump(settings), "the lab's agent configuration")
+    except ConfigurationError as error:
+        raise LabError(str(error)) from None
 
 
 def _read(path: Path, validate: Callable[[str], object]) -> dict[str, Any]:

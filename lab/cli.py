@@ -14,6 +14,7 @@ import click
 from click.shell_completion import get_completion_class
 from rich.table import Table
 
+from agent.net.model import Acceleration
 from lab import apply as manifests
 from lab import manifestfiles, upgrade
 from lab.cli_cluster import cluster
@@ -79,6 +80,11 @@ def feature_gates(text: str) -> dict[str, bool]:
     default="userspace",
     show_default=True,
     help="Use this Open vSwitch datapath; kernel needs the module openvswitch.",
+)
+@click.option(
+    "--acceleration",
+    type=click.Choice([mode.value for mode in Acceleration]),
+    help="Speed up the userspace datapath. This needs Open vSwitch 3.5 or newer.",
 )
 @click.option(
     "--traffic-mode",
@@ -149,6 +155,7 @@ def up(
     files: tuple[Path, ...],
     clusters: int = 1,
     controller_config: Path | None = None,
+    acceleration: str | None = None,
 ) -> None:
     """Bring a lab up and leave it running."""
     lab = Lab(name)
@@ -174,6 +181,7 @@ def up(
         controller_config=controller_config,
         external_nodes=external_nodes,
         flows=flows,
+        acceleration=acceleration or "",
     )
     if documents:
         _populate(lab, documents)

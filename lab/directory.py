@@ -87,8 +87,11 @@ class LabFacts:
 
     @property
     def underlay_datapath(self) -> str:
-        """The datapath that carries a node's own address: userspace (br-phy) or kernel (eth0)."""
-        return "kernel" if self.bridging else self.datapath
+        """The datapath that carries a node's own address: userspace (br-phy) or kernel (eth0).
+
+        With any value of ovsAcceleration it is the kernel, as on a real Node, so that the modes compare.
+        """
+        return "kernel" if self.bridging or "ovsAcceleration" in self.agent_settings else self.datapath
 
 
 Record = TypeVar("Record")

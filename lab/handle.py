@@ -70,6 +70,7 @@ class Lab:
         clusterset: Sequence[str] = (),
         clusterset_token: str = "",
         controller_config: Path | None = None,
+        acceleration: str = "",
     ) -> None:
         """Start the lab and wait until it is ready. Raises LabError.
 
@@ -77,6 +78,7 @@ class Lab:
 
         - ``load``: manifests, including statuses, that the API loads before serving.
         - ``datapath``: userspace, or kernel (needs the openvswitch module).
+        - ``acceleration``: the agents' ovsAcceleration, for the userspace datapath.
         - ``traffic_mode``: except in encap, nodes alternate between two subnets. networkPolicyOnly uses the
           ptp CNI plugin for Pod networking.
         - ``encryption``: ipsec or wireGuard; needs the kernel datapath and encap.
@@ -133,6 +135,8 @@ class Lab:
                 ipsec.require()
         settings = agentsettings.read(agent_config) if agent_config else {}
         controller_settings = agentsettings.read_controller(controller_config) if controller_config else {}
+        if acceleration:
+            settings = {**settings, "ovsAcceleration": acceleration}
         if flows:
             if find_spec("duckdb") is None:
                 raise LabError("--flows needs the extra store: run `pip install '.[store]'` in a checkout")
@@ -158,6 +162,10 @@ class Lab:
             clusterset=list(clusterset),
             clusterset_token=clusterset_token,
         )
+        if settings.get("ovsAcceleration"):
+            agentsettings.check(
+                plan.agent_configuration(self.directory, facts, self.directory.node("node-1"))
+            )
         for path, given, own in (
             (agent_config, settings, plan.own_settings(self.directory, facts, self.directory.node("node-1"))),
             (controller_config, controller_settings, plan.own_controller_settings(self.directory, facts)),

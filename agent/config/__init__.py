@@ -534,6 +534,7 @@ def _checked(
         check(not value.protect_nftables, "protectNFTables", source, True, remedy)
     _check_encryption(value, source, gates)
     _check_bridging(value, source, gates)
+    _check_acceleration(value, source)
     _check_multicluster(value, source, gates)
     _check_host_network_mode(value.host_network_mode, source, gates)
     for name in value.__struct_fields__:
@@ -584,6 +585,22 @@ def _check_bridging(value: AgentConfig, source: str, gates: FeatureGates) -> Non
         (value.encryption == "none", "Bridging mode requires trafficEncryptionMode none"),
     ):
         check(satisfied or not value.enable_bridging_mode, "enableBridgingMode", source, True, remedy)
+
+
+def _check_acceleration(value: AgentConfig, source: str) -> None:
+    given, modes = ("ovsAcceleration", source, value.ovs_acceleration), [mode.value for mode in Acceleration]
+    check(value.ovs_acceleration in modes, *given, f"write one of {', '.join(modes)}")
+    check(value.afxdp_max_pods >= 0, "afxdpMaxPods", source, value.afxdp_max_pods, "write 0 or more")
+    if value.acceleration is Acceleration.NONE:
+        return
+    offload = value.acceleration is Acceleration.SEGMENTATION_OFFLOAD
+    for conflicts, other in (
+        (value.ovs_datapath_type != "netdev", "the kernel datapath (ovsDatapathType: system)"),
+        (value.node_type == "externalNode", "nodeType: externalNode"),
+        (value.enable_bridging_mode, "enableBridgingMode"),
+        (offload and value.disable_tx_checksum_offload, "disableTXChecksumOffload"),
+    ):
+        check(not conflicts, *given, f"it does not work with {other}; change that, or write none")
 
 
 def _check_multicluster(value: AgentConfig, source: str, gates: FeatureGates) -> None:

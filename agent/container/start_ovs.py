@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shlex
 import shutil
 import sys
 import time
@@ -20,6 +19,7 @@ import click
 
 from agent.container.ovs_handover import TRUCE, OVSHandover
 from agent.container.ovsdb_file import convert, run_tool
+from agent.host.vswitchd import start_command
 from runtime import log, process
 from runtime.child import Child, ProcessSpec
 from runtime.errors import ConfigurationError
@@ -77,7 +77,6 @@ class Daemons:
         self.socket = run_dir / "db.sock"
         self._turn = OVSHandover(run_dir)
         environment = {**os.environ, "OVS_RUNDIR": str(run_dir), "OVS_LOGDIR": str(log_dir)}
-        wait = [*self._vsctl(), "set", "Open_vSwitch", ".", "other_config:flow-restore-wait=true"]
         switch = self._daemon("ovs-vswitchd", f"unix:{self.socket}")
         self.database = Child(
             ProcessSpec(
@@ -94,9 +93,7 @@ class Daemons:
         self.switch = Child(
             ProcessSpec(
                 "ovs-vswitchd",
-                tuple(switch)
-                if userspace
-                else ("sh", "-c", f"{shlex.join(wait)} && exec {shlex.join(switch)}"),
+                start_command(run_dir, self._vsctl(), switch, userspace=userspace),
                 log_dir / "ovs-vswitchd.out",
             ),
             environment,

@@ -13,7 +13,7 @@ from pathlib import Path
 from pyroute2 import IPRoute
 
 from agent.host import ipv6
-from agent.host.offload import disable_checksum_offload
+from agent.host.offload import Offloads
 from agent.net.model import IPAddress, IPNetwork
 
 Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
@@ -48,18 +48,22 @@ def mac_until_reboot() -> str:
     return (b"\x02" + hashlib.sha256(f"{boot}{namespace}".encode()).digest()[:5]).hex(":")
 
 
-def configure_gateway(ipr: IPRoute, name: str, addresses: Sequence[Interface], mtu: int) -> int:
+def configure_gateway(
+    ipr: IPRoute, name: str, addresses: Sequence[Interface], mtu: int, offloads: Offloads = Offloads.NONE
+) -> int:
     """Reconcile the gateway's MTU, state and addresses, and return its interface index.
 
-    Link-local addresses are left alone. Raises OSError or LookupError if the device does not exist.
+    Link-local addresses are left alone, and ``offloads`` applies only to the userspace datapath. Raises
+    OSError or LookupError if the device does not exist.
     """
     index = link_index(ipr, name)
     (link,) = ipr.get_links(index)
     if link.get("mtu") != mtu:
         ipr.link("set", index=index, mtu=mtu)
     if link.get(("linkinfo", "kind")) == "tun":  # the userspace datapath
-        # OVS 3.5 turns offload on each time it starts, and the host's TCP packets are then lost in tunnels.
-        disable_checksum_offload(name)
+        # OVS 3.5 turns checksum offload on each time it starts. Without segmentation offload, the host's TCP
+        # packets are then lost in tunnels.
+        offloads.apply(name)
     if not link["flags"] & 1:
         ipr.link("set", index=index, state="up")
     wanted = set(addresses)

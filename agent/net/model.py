@@ -172,7 +172,8 @@ class NodeConfig:
     transport_mtu: int = 0
     egress_mtu: int = 0  # of a tunnel that only Egress uses, for which ``mtu`` leaves no room; otherwise 0
     egress_problem: str = ""  # why this host cannot run Egress, although the settings enable it
-    acceleration: Acceleration = Acceleration.NONE  # of the userspace datapath
+    acceleration: Acceleration = Acceleration.NONE  # what the userspace datapath really runs with
+    acceleration_problem: str = ""  # why that is not the configured mode
 
     @property
     def tunnel_use(self) -> TunnelUse:

@@ -7,11 +7,11 @@ supervisor, because OVS's own monitor does not restart them after SIGKILL.
 from __future__ import annotations
 
 import asyncio
-import shlex
 import shutil
 import subprocess
 from pathlib import Path
 
+from agent.host.vswitchd import start_command
 from lab.addressing import UNDERLAY_MTU
 from lab.directory import NodeDirectory
 from lab.errors import LabError
@@ -74,12 +74,7 @@ def database_command(node: NodeDirectory) -> list[str]:
 
 
 def switch_command(node: NodeDirectory, datapath: str) -> list[str]:
-    """Return the ovs-vswitchd command line.
-
-    On the kernel datapath, each start sets flow-restore-wait, which preserves datapath flows until the agent
-    has reinstalled its flows. The userspace datapath has nothing to preserve, and the flag would block br-phy
-    too.
-    """
+    """Return the command line that starts ovs-vswitchd as ``start_ovs`` does."""
     run_dir = node.ovs
     command = [
         program("ovs-vswitchd"),
@@ -88,13 +83,9 @@ def switch_command(node: NodeDirectory, datapath: str) -> list[str]:
         "-vconsole:info",
         "-vsyslog:off",
     ]
-    if datapath == "userspace":
-        return command
-    wait = [
-        program("ovs-vsctl"), "--timeout=15", "--retry", f"--db=unix:{run_dir / 'db.sock'}", "--no-wait",
-        "set", "Open_vSwitch", ".", "other_config:flow-restore-wait=true",
-    ]  # fmt: skip
-    return ["sh", "-c", f"{shlex.join(wait)} && exec {shlex.join(command)}"]
+    return list(
+        start_command(run_dir, [*_vsctl(node), "--no-wait"], command, userspace=datapath == "userspace")
+    )
 
 
 async def create_database(node: NodeDirectory) -> None:

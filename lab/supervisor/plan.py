@@ -6,9 +6,11 @@ import json
 import os
 import sys
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
+from agent.container import bundle, install_cni
 from agent.container.install_cni_chaining import chain
 from lab import agentsettings, gates
 from lab.addressing import (
@@ -30,8 +32,7 @@ from runtime import yamlwriting
 from runtime.child import ProcessSpec
 
 PROJECT = Path(__file__).resolve().parents[2]
-# The plugin's file is also its executable; it starts in 10 ms because it uses neither site nor packages.
-CNI_PLUGIN = PROJECT / "agent" / "core" / "cni" / "plugin.py"
+CNI_PLUGIN = PROJECT / "agent" / "core" / "cni" / "plugin.py"  # its source
 CNI_CONFIG = {
     "cniVersion": "1.0.0",
     "name": "antrea",
@@ -214,7 +215,7 @@ def kubelet(
         kubeconfig=str(write_node_kubeconfig(directory, facts, node)),
         addresses=list(addresses.underlay),
         pod_cidrs=[] if facts.node_ipam else list(addresses.pod_cidrs),
-        cni_command=[sys.executable, "-I", "-S", str(CNI_PLUGIN)],
+        cni_command=list(installed_plugin(directory.path / "cni-bin")),
         cni_config=json.dumps(cni_configuration(facts, node, addresses)),
         cni_environment=cni_environment(node),
         cni_socket=str(cni_socket(node)),
@@ -228,6 +229,18 @@ def kubelet(
         node.log / "kubelet.log",
         netns=netns.path_of(directory.node_netns(node.name)),
     )
+
+
+@cache
+def installed_plugin(directory: Path) -> tuple[str, ...]:
+    """Install the CNI plugin once, as on a Node, and return the command that runs it. Raises LabError."""
+    try:
+        install_cni.install_plugin(directory)
+    except (bundle.BundleError, OSError) as error:
+        raise LabError(f"the CNI plugin cannot be installed in {directory}: {error}") from error
+    if os.statvfs(directory).f_flag & os.ST_NOEXEC:  # as /run often is; the compiled program still runs
+        return sys.executable, "-IS", str(directory / install_cni.BUNDLE / install_cni.PROGRAM)
+    return (str(directory / install_cni.PLUGIN),)
 
 
 def cni_configuration(facts: LabFacts, node: NodeDirectory, addresses: NodeAddresses) -> dict[str, Any]:
@@ -326,7 +339,7 @@ def own_settings(directory: LabDirectory, facts: LabFacts, node: NodeDirectory) 
         "cniSocket": str(cni_socket(node)),
         "hostProcPathPrefix": "",
         # Else TCP and UDP leave pods with checksums that the userspace datapath does not complete.
-        "disableTXChecksumOffload": userspace,
+        "disableTXChecksumOffload": userspace and "ovsAcceleration" not in facts.agent_settings,
         "apiPort": 10350,
         "nodeName": node.name,
         "runDir": str(node.run),

@@ -42,6 +42,7 @@ def running_lab(
     load: Path | None = None,
     controller_config: Path | None = None,
     failover: bool = False,
+    acceleration: str = "",
 ) -> Iterator[Lab]:
     """Yield a ready, uniquely named lab and always remove it afterwards. Print log tails on failure.
 
@@ -64,6 +65,7 @@ def running_lab(
                 encryption=encryption,
                 flows=flows,
                 load=load,
+                acceleration=acceleration,
                 **configs,
             )
         yield lab

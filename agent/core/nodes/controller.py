@@ -27,6 +27,7 @@ from agent.host.gateway import (
 from agent.host.hostrules import HostRules
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
+from agent.host.offload import Offloads
 from agent.host.routes import PROTOCOL, reconcile_routes
 from agent.host.transport import transport_devices
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, RemoteNode
@@ -297,7 +298,8 @@ class NodeController:
         """
         config, concern = self.config, self._concern
         addresses = with_prefix(config.gateway_ips, config.pod_cidrs)
-        gateway = configure_gateway(ipr, config.gateway_name, addresses, config.mtu)
+        offloads = Offloads.of_gateway(config.acceleration)
+        gateway = configure_gateway(ipr, config.gateway_name, addresses, config.mtu, offloads)
         settings = settings_of(config.gateway_name, {ip.version for ip in config.gateway_ips})
         problems = write_settings(settings)
         settings |= loosen_rp_filter(config.gateway_name)  # OVS has already checked the Pods' addresses

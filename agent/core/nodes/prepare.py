@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from agent.core.nodes.acceleration import AccelerationSwitch
 from agent.core.nodes.egresstunnel import NoEgressTunnel, check_mtu, check_underlay
 from agent.core.nodes.objects import NodeFacts
 from agent.core.nodes.podmtu import limit_pods, update_pod_mtu
@@ -19,6 +20,7 @@ from agent.datapath.ovs.bridge import OVSBridge, PortError
 from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.host.gateway import configure_gateway, mac_until_reboot, settings_of, with_prefix, write_settings
 from agent.host.netlink import Netlink
+from agent.host.offload import Offloads
 from agent.host.transport import MissingPrerequisite, Transport, find_transport
 from agent.net.model import Acceleration, IPNetwork, NodeConfig, TrafficMode, TunnelUse
 from agent.net.mtu import MINIMUM_MTU, pod_mtu
@@ -91,6 +93,7 @@ async def prepare_node(
     )
     mtu = usable_pod_mtu(settings, node, transport)
     await bridge.ensure()
+    acceleration = await AccelerationSwitch(settings.acceleration, bridge, netlink).apply()
     egress = settings.egress and settings.traffic_mode.supports_egress(bridging=settings.bridging)
     use = settings.traffic_mode.tunnel_use(egress=egress, multicluster=settings.multicluster)
     tunnel_ofport = egress_mtu = 0
@@ -116,9 +119,10 @@ async def prepare_node(
     )
     gateway_ips = transport.ips if chained else tuple(cidr[1] for cidr in pod_cidrs)
     addresses = with_prefix(gateway_ips, pod_cidrs)
+    offloads = Offloads.of_gateway(acceleration.mode)
     for attempt in range(_GATEWAY_TRIES):  # vswitchd creates the device a moment after it numbers the port
         try:
-            await netlink.run(lambda ipr: configure_gateway(ipr, gateway.name, addresses, mtu))
+            await netlink.run(lambda ipr: configure_gateway(ipr, gateway.name, addresses, mtu, offloads))
             break
         except (LookupError, OSError):
             if attempt == _GATEWAY_TRIES - 1:
@@ -141,7 +145,8 @@ async def prepare_node(
         tunnel_port=settings.tunnel_port,
         tunnel_packets_from_pods=settings.tunnel_packets_from_pods,
         userspace_datapath=bridge.userspace,
-        acceleration=settings.acceleration,
+        acceleration=acceleration.mode,
+        acceleration_problem=acceleration.problem,
         meters=meters,
         mtu=mtu,
         traffic_mode=settings.traffic_mode,

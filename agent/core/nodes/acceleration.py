@@ -1,0 +1,169 @@
+"""Put Open vSwitch and the running Pods into the mode that ``ovsAcceleration`` selects.
+
+A Pod with offloads loses TCP and UDP unless ovs-vswitchd runs with segmentation offload. So Pods get offloads
+after ovs-vswitchd has restarted with it, and lose them before it restarts without. If the mode cannot work,
+the Node runs without acceleration.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from pyroute2 import IPRoute
+
+from agent.datapath.ovs.bridge import OVSBridge
+from agent.datapath.ovs.ports import pod_interface
+from agent.datapath.pipeline import unixctl
+from agent.host.gateway import LinkNotFound, link_index
+from agent.host.netlink import Netlink, NetworkNamespaceGone
+from agent.host.offload import Offloads, undo_tcp_offloads
+from agent.host.vswitchd import TSO_KEY, OffloadFiles
+from agent.net.model import Acceleration, PodInterface
+from runtime import log
+from runtime.text import abbreviate
+
+logger = log.get(__name__)
+
+RESTART_TIMEOUT = 30.0  # seconds
+_POLL = 0.05  # seconds
+OLDEST_OVS = (3, 5, 0)  # earlier versions cannot segment the packets of their own tunnels
+
+
+class Outcome(NamedTuple):
+    mode: Acceleration  # what the Node runs with
+    problem: str = ""  # why that is not the configured mode, and the remedy
+
+
+def version_problem(version: str) -> str:
+    """Return why this version of Open vSwitch cannot run segmentation offload, or an empty string."""
+    found = re.search(r"(\d+)\.(\d+)\.(\d+)", version)
+    if found is None or tuple(map(int, found.groups())) < OLDEST_OVS:
+        return (
+            "ovsAcceleration: segmentationOffload needs Open vSwitch 3.5 or newer, and the Node runs "
+            f"{found[0] if found else 'an unknown version'}. Use the Open vSwitch of the agent's image."
+        )
+    return ""
+
+
+class AccelerationSwitch:
+    """Changes the mode while the agent starts. Its methods raise OSError or TimeoutError."""
+
+    def __init__(self, configured: Acceleration, bridge: OVSBridge, netlink: Netlink) -> None:
+        self._configured, self._bridge, self._netlink = configured, bridge, netlink
+        self._database = bridge.database
+        self._files = OffloadFiles(bridge.database.run_dir)
+
+    async def apply(self) -> Outcome:
+        """Enter the configured mode if it can work, and otherwise leave any other."""
+        refusal = await self._version_problem()
+        problem = ""
+        if self._configured is Acceleration.SEGMENTATION_OFFLOAD and not refusal:
+            await self._turn_offload_on()
+        elif await asyncio.to_thread(lambda: self._files.requested.exists() or self._files.enabled.exists()):
+            problem = await self._turn_offload_off()
+        outcome = Outcome(Acceleration.NONE, problem) if problem else self._outcome(refusal)
+        if outcome.problem:
+            logger.error("The userspace datapath is not accelerated. %s", outcome.problem)
+        return outcome
+
+    async def possible_mode(self) -> Acceleration:
+        """Return the mode that the running ovs-vswitchd allows, without changing anything."""
+        return self._outcome(await self._version_problem()).mode
+
+    def _outcome(self, refusal: str) -> Outcome:
+        mode = self._configured
+        if refusal:
+            return Outcome(Acceleration.NONE, refusal)
+        if mode is Acceleration.SEGMENTATION_OFFLOAD and not self._has_offload():
+            return Outcome(
+                Acceleration.NONE,
+                "ovsAcceleration is segmentationOffload, but ovs-vswitchd has not restarted with it. "
+                "Update the DaemonSet antrea-ovs to the agent's image.",
+            )
+        if mode is Acceleration.AF_XDP and self._has_offload():
+            return Outcome(
+                Acceleration.NONE,
+                f"ovsAcceleration: afxdp does not work with other_config:{TSO_KEY}. "
+                "Remove that key from Open vSwitch, and restart ovs-vswitchd.",
+            )
+        return Outcome(mode)
+
+    def _has_offload(self) -> bool:
+        roots = self._database.rows("Open_vSwitch")
+        return any(row["other_config"].get(TSO_KEY, "").lower() == "true" for row in roots)
+
+    async def _version_problem(self) -> str:
+        """Query the process, because the version in OVSDB can be that of the previous one."""
+        if self._configured is not Acceleration.SEGMENTATION_OFFLOAD:
+            return ""
+        return version_problem(await self._call("version"))
+
+    async def _call(self, command: str) -> str:
+        try:
+            return await unixctl.call(unixctl.control_socket(self._database.run_dir), command)
+        except unixctl.UnixctlError as error:
+            raise OSError(f"ovs-vswitchd does not respond: {error}") from error
+
+    async def _turn_offload_on(self) -> None:
+        await asyncio.to_thread(self._files.requested.touch)
+        await self._restart(with_offload=True)
+        if not self._has_offload():
+            await self._change_pods(undo_tcp_offloads)  # an earlier ovs-vswitchd may have had it
+        else:
+            await self._change_pods(Offloads.TCP.apply)  # a Pod for which this fails is only slower
+
+    async def _turn_offload_off(self) -> str:
+        """Return why ovs-vswitchd has to keep segmentation offload, or an empty string."""
+        if failed := await self._change_pods(undo_tcp_offloads):
+            return (
+                f"Segmentation offload cannot be turned off in these Pods: {abbreviate(failed)}. "
+                "Delete them, and restart the agent."
+            )
+        await asyncio.to_thread(self._files.requested.unlink, missing_ok=True)
+        await self._restart(with_offload=False)
+        return ""
+
+    async def _restart(self, *, with_offload: bool) -> None:
+        """Make ovs-vswitchd exit if it runs in the other mode, provided that it will be started again."""
+        if self._has_offload() == with_offload or not await asyncio.to_thread(self._files.supervised.exists):
+            return
+        logger.info(
+            "Restarting ovs-vswitchd to turn segmentation offload %s", "on" if with_offload else "off"
+        )
+        await self._call("exit")
+        with suppress(TimeoutError):  # the outcome reports it
+            async with asyncio.timeout(RESTART_TIMEOUT):
+                while self._has_offload() != with_offload or not await self._responds():
+                    await asyncio.sleep(_POLL)
+
+    async def _responds(self) -> bool:
+        try:
+            return bool(await self._call("version"))
+        except OSError:
+            return False
+
+    async def _change_pods(self, change: Callable[[str], None]) -> list[str]:
+        """Change the device of each running Pod, and return the Pods for which that failed."""
+        failed = []
+        for port in self._bridge.ports():
+            if (pod := pod_interface(port)) is None or not pod.netns:
+                continue
+            try:
+                await self._netlink.run(partial(_change_device, pod, change), pod.netns)
+            except (NetworkNamespaceGone, LinkNotFound):
+                continue
+            except OSError as error:
+                logger.error("Failed to change the offloads of Pod %s/%s: %s", *pod.key, error)
+                failed.append("/".join(pod.key))
+        return failed
+
+
+def _change_device(pod: PodInterface, change: Callable[[str], None], ipr: IPRoute) -> None:
+    (link,) = ipr.get_links(link_index(ipr, pod.ifname))
+    if link.get("address") == pod.mac:  # a path in /proc can belong to another process by now
+        change(pod.ifname)
