@@ -21,7 +21,6 @@ from agent.net.model import IPAddress, IPNetwork
 
 _GET_ADDRESSES, _GET_ROUTES, _GET_NEIGHBORS = 22, 26, 30  # RTM_GETADDR, RTM_GETROUTE, RTM_GETNEIGH
 _STRICT = 12  # NETLINK_GET_STRICT_CHK: the kernel filters by table
-_ADDRESS = struct.Struct("=BBBBI")
 _NEIGHBOR = struct.Struct("=B3xIH2x")  # family, device, state
 _TRIES = 5
 
@@ -52,8 +51,9 @@ class TableRoute(msgspec.Struct, frozen=True):
 def read_addresses() -> list[HostAddress]:
     """Return the addresses of all interfaces. Raises OSError."""
     found = []
-    for head, attributes in read_messages(_GET_ADDRESSES, _ADDRESS.pack(0, 0, 0, 0, 0), _ADDRESS.size):
-        _, length, flags, _, index = _ADDRESS.unpack(head)
+    request = framing.ADDRESS.pack(0, 0, 0, 0, 0)
+    for head, attributes in read_messages(_GET_ADDRESSES, request, framing.ADDRESS.size):
+        _, length, flags, _, index = framing.ADDRESS.unpack(head)
         if 8 in attributes:  # IFA_FLAGS
             (flags,) = struct.unpack("=I", attributes[8])
         packed = attributes.get(2) or attributes[1]  # IFA_LOCAL, else IFA_ADDRESS (may be the peer's)

@@ -73,13 +73,7 @@ class ForeignAddresses:
 
 def _query(kind: int, request: bytes, fixed: int) -> Message | None:
     """Return one link or route, or None if there is no such link or no usable route."""
-    with framing.open_socket(socket.NETLINK_ROUTE) as sock:
-        sock.send(framing.message(kind, framing.REQUEST, 1, request))
-        data = sock.recv(1 << 16)
-    length, reply, *_ = framing.HEADER.unpack_from(data)
-    if reply == framing.ERROR:
-        if (code := framing.error_code(data)) in (errno.ENOMEM, errno.ENOBUFS):
-            raise OSError(code, os.strerror(code))
-        return None
-    body = data[framing.HEADER.size : length]
-    return body[:fixed], framing.attributes(body[fixed:])
+    code, body = framing.request(kind, 0, request)
+    if code in (errno.ENOMEM, errno.ENOBUFS):
+        raise OSError(code, os.strerror(code))
+    return None if code else (body[:fixed], framing.attributes(body[fixed:]))

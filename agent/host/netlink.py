@@ -13,8 +13,9 @@ import os
 import socket
 import stat
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext
 from typing import Any, TypeVar
 
 from pyroute2 import IPRoute
@@ -76,8 +77,16 @@ def _save_host_namespace() -> None:
 
 
 def _perform(job: Callable[[], Any], netns: str | None) -> Any:
-    if netns is None:
-        return job()
+    try:
+        with nullcontext() if netns is None else entered(netns):
+            return job()
+    except NetlinkError as error:
+        raise OSError(error.code, str(error)) from error
+
+
+@contextmanager
+def entered(netns: str) -> Iterator[None]:
+    """Move the netlink thread from the Node's namespace into another. Raises NetworkNamespaceGone."""
     fd = open_namespace(netns)
     try:
         try:
@@ -85,7 +94,7 @@ def _perform(job: Callable[[], Any], netns: str | None) -> Any:
         except OSError as error:  # a mount point left behind without its namespace is a plain file
             raise NetworkNamespaceGone(f"{netns} is no network namespace (any more).") from error
         try:
-            return job()
+            yield
         finally:
             _setns(_thread.home)
     finally:
@@ -101,8 +110,6 @@ def _with_socket(errand: Callable[[IPRoute], T]) -> T:
             with socket.fromfd(ipr.fileno(), socket.AF_NETLINK, socket.SOCK_DGRAM) as duplicate:
                 bind_own_port(duplicate)  # IPRoute.bind ignores a given port
             return errand(ipr)
-    except NetlinkError as error:
-        raise OSError(error.code, str(error)) from error
     finally:
         loop.close()
 

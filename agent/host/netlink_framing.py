@@ -10,12 +10,14 @@ from collections.abc import Iterator
 
 NETFILTER, GENERIC = 12, 16  # NETLINK_*
 SOL_NETLINK = 270
-REQUEST, ACK, DUMP_INTERRUPTED, REPLACE, DUMP, CREATE = 0x01, 0x04, 0x10, 0x100, 0x300, 0x400  # NLM_F_*
+REQUEST, ACK, DUMP_INTERRUPTED, DUMP = 0x01, 0x04, 0x10, 0x300  # NLM_F_*
+REPLACE, EXCLUSIVE, CREATE = 0x100, 0x200, 0x400  # NLM_F_* of a request for a new object
 ERROR, DONE = 2, 3  # message types
 NESTED = 0x8000  # a flag in an attribute's type
 
 HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 ATTRIBUTE = struct.Struct("=HH")  # length, type
+ADDRESS = struct.Struct("=BBBBI")  # struct ifaddrmsg
 ROUTE = struct.Struct("=BBBBBBBBI")  # struct rtmsg
 
 # The ports from which this process changes routes. The kernel's default, the PID, is 1 both for the agent
@@ -46,6 +48,16 @@ def bind_own_port(sock: socket.socket) -> None:
 
 def message(kind: int, flags: int, sequence: int, body: bytes) -> bytes:
     return HEADER.pack(HEADER.size + len(body), kind, flags, sequence, 0) + body
+
+
+def request(kind: int, flags: int, body: bytes) -> tuple[int, bytes]:
+    """Send one rtnetlink request. Return its errno (0 for success) and the reply's body. Raises OSError."""
+    with open_socket(socket.NETLINK_ROUTE) as sock:
+        bind_own_port(sock)
+        sock.send(message(kind, REQUEST | ACK | flags, 1, body))
+        data = sock.recv(1 << 16)
+    length, reply, *_ = HEADER.unpack_from(data)
+    return (error_code(data), b"") if reply == ERROR else (0, data[HEADER.size : length])
 
 
 def malformed() -> OSError:

@@ -19,7 +19,8 @@ AT_ONCE = 100  # this many replies fit in the default socket buffer of any kerne
 
 _MAIN_TABLE, _UNICAST = 254, 1
 _NEW, _DELETE = 24, 25  # RTM_NEWROUTE, RTM_DELROUTE
-_DESTINATION, _DEVICE, _GATEWAY = 1, 4, 5  # RTA_DST, RTA_OIF, RTA_GATEWAY
+_DESTINATION, _DEVICE, _GATEWAY, _METRICS = 1, 4, 5, 8  # RTA_DST, RTA_OIF, RTA_GATEWAY, RTA_METRICS
+_MTU = 2  # RTAX_MTU
 
 
 class Route(msgspec.Struct, frozen=True):
@@ -28,6 +29,7 @@ class Route(msgspec.Struct, frozen=True):
     destination: IPNetwork
     via: IPAddress | None
     device: int  # interface index
+    mtu: int = 0  # 0 for the device's
 
 
 def change_routes(command: str, routes: Sequence[Route], gateway: int, protocol: int) -> list[int]:
@@ -61,6 +63,8 @@ def _message(command: str, number: int, route: Route, gateway: int, protocol: in
     body += framing.attribute(_DEVICE, struct.pack("=I", route.device))
     if via is not None:
         body += framing.attribute(_GATEWAY, via.packed)
+    if route.mtu:
+        body += framing.attribute(_METRICS, framing.attribute(_MTU, struct.pack("=I", route.mtu)))
     kind, how = (_DELETE, 0) if command == "del" else (_NEW, framing.CREATE | framing.REPLACE)
     return framing.message(kind, framing.REQUEST | framing.ACK | how, number, body)
 

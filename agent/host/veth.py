@@ -1,12 +1,12 @@
 """Manage the veth pair that connects a Pod's network namespace to br-int.
 
-These functions run in the netlink thread (``agent.host.netlink``): ``create_pair`` and ``delete`` in the
-Node's namespace, the others in the Pod's.
+These functions run in the netlink thread (``agent.host.netlink``): those for the host end in the Node's
+namespace, the others in the Pod's. Changes use raw netlink (``agent.host.links``). The functions that take an
+``ipr`` without using it fit into jobs of ``Netlink.run``.
 """
 
 from __future__ import annotations
 
-import errno
 import ipaddress
 import os
 import socket
@@ -15,17 +15,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
 
+import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from agent.host import ipv6
-from agent.host.gateway import FAMILY, LinkNotFound, link_index
+from agent.host import ipv6, links
+from agent.host.gateway import FAMILY, link_index
 from agent.host.hostrules import HOST_ENDS
-from agent.host.netlink import open_namespace
+from agent.host.netlink import entered, open_namespace
 from agent.host.offload import Offloads
+from agent.host.route_batch import Route, change_routes
 from agent.net.model import IPAddress, IPInterface
 
-_IFA_F_NODAD = 0x02
+_STATIC = 4  # RTPROT_STATIC
+_DEFAULT = {4: ipaddress.ip_network("0.0.0.0/0"), 6: ipaddress.ip_network("::/0")}
 _MAIN_TABLE = 254
 
 
@@ -33,34 +36,45 @@ class WrongInterface(Exception):
     """CNI CHECK found that the Pod's interface differs from what ADD configured."""
 
 
-def create_pair(ipr: IPRoute, host_name: str, ifname: str, netns: str, pod_mac: str, mtu: int) -> str:
+class PodEndConfig(msgspec.Struct, frozen=True):
+    """The desired state of the end in the Pod's namespace."""
+
+    ifname: str
+    addresses: Sequence[IPInterface]
+    gateways: Sequence[IPAddress]
+    offloads: Offloads
+    route_mtu: int = 0  # of the default routes; 0 for the device's
+
+
+def connect(host_name: str, netns: str, pod_mac: str, mtu: int, pod_end: PodEndConfig) -> str:
+    """Create a veth pair, configure both ends, and return the MAC of the host end. See ``create_pair``."""
+    host_mac = create_pair(None, host_name, pod_end.ifname, netns, pod_mac, mtu)
+    with entered(netns):
+        configure_pod_end(pod_end)
+    return host_mac
+
+
+def create_pair(ipr: IPRoute | None, host_name: str, ifname: str, netns: str, pod_mac: str, mtu: int) -> str:
     """Create a veth pair with one end in ``netns``, and return the MAC of the host end.
 
     A pair left by an interrupted attempt is deleted first. Raises NetworkNamespaceGone, or OSError (EEXIST if
     the Pod has an ``ifname`` that the agent did not create).
     """
-    delete(ipr, host_name)
+    links.delete(host_name)
     host_mac = (b"\x02" + os.urandom(5)).hex(":")  # locally administered
     fd = open_namespace(netns)
     try:
-        ipr.link(
-            "add",
-            ifname=host_name,
-            kind="veth",
-            address=host_mac,
-            mtu=mtu,
-            peer={"ifname": ifname, "net_ns_fd": fd, "address": pod_mac, "mtu": mtu},
-        )
+        links.add_veth(host_name, host_mac, ifname, pod_mac, fd, mtu)
     finally:
         os.close(fd)
     reserve_for_ovs(ipr, host_name)
     return host_mac
 
 
-def reserve_for_ovs(ipr: IPRoute, host_name: str) -> None:
+def reserve_for_ovs(ipr: IPRoute | None, host_name: str) -> None:
     """Keep the host stack from handling the frames of a host end, and bring it up. Raises LinkNotFound."""
     keep_kernel_out(host_name)
-    ipr.link("set", index=link_index(ipr, host_name), group=HOST_ENDS, state="up")
+    links.change(link_index(ipr, host_name), "up", group=HOST_ENDS)
 
 
 def keep_kernel_out(host_name: str) -> None:
@@ -85,46 +99,45 @@ def keep_kernel_out(host_name: str) -> None:
 
 def delete(ipr: IPRoute, host_name: str) -> bool:
     """Delete the veth pair and return whether it existed."""
-    return _change(ipr, "del", host_name)
+    return links.delete(host_name)
 
 
 def set_state(ipr: IPRoute, host_name: str, state: Literal["up", "down"]) -> None:
     """Set the host end up or down, unless the runtime has deleted the sandbox."""
-    _change(ipr, "set", host_name, state=state)
+    links.set_state(host_name, state)
 
 
 def rename(ipr: IPRoute, host_name: str, new_name: str) -> None:
     """Rename a host end, which is up afterwards. Raises LinkNotFound."""
     index = link_index(ipr, host_name)
-    ipr.link("set", index=index, state="down")  # kernels before 6.2 rename only such a link
-    ipr.link("set", index=index, ifname=new_name, state="up")
-
-
-def _change(ipr: IPRoute, command: str, host_name: str, **attributes: str) -> bool:
-    try:
-        ipr.link(command, index=link_index(ipr, host_name), **attributes)
-    except LinkNotFound:
-        return False
-    except NetlinkError as error:
-        if error.code != errno.ENODEV:
-            raise
-    return True
+    links.change(index, "down")  # kernels before 6.2 rename only such a link
+    links.change(index, "up", name=new_name)
 
 
 def is_host_end(ipr: IPRoute, name: str) -> bool:
     """Return whether a device exists and is the host end of one of the agent's veth pairs."""
-    links = (link for index in ipr.link_lookup(ifname=name) for link in ipr.get_links(index))
-    return any(link.get(("linkinfo", "kind")) == "veth" and link.get("group") == HOST_ENDS for link in links)
+    found = (link for index in ipr.link_lookup(ifname=name) for link in ipr.get_links(index))
+    return any(link.get(("linkinfo", "kind")) == "veth" and link.get("group") == HOST_ENDS for link in found)
 
 
-def find_by_suffix(ipr: IPRoute, suffix: str) -> list[str]:
+def find_by_suffix(ipr: IPRoute | None, suffix: str) -> list[str]:
     """Return the host ends whose name ends in ``-suffix``, for a CNI DEL that lacks the Pod's name."""
-    found = []
-    for index, name in socket.if_nameindex():  # pyroute2 takes a millisecond to decode each link
-        with suppress(NetlinkError):  # it is gone
-            if name.endswith(f"-{suffix}") and ipr.get_links(index)[0].get(("linkinfo", "kind")) == "veth":
-                found.append(name)
-    return found
+    return [name for _, name in socket.if_nameindex() if name.endswith(f"-{suffix}") and links.is_veth(name)]
+
+
+def configure_pod_end(config: PodEndConfig) -> None:
+    """Add the Pod interface's addresses, set its offloads, bring it up and add default routes."""
+    index = link_index(None, config.ifname)
+    if any(address.version == 6 for address in config.addresses):
+        ipv6.switch_on("lo", config.ifname)  # the Pod also needs ::1
+    for address in config.addresses:
+        links.add_address(index, address)
+    config.offloads.apply(config.ifname)
+    links.change(index, "up")
+    routes = [Route(_DEFAULT[via.version], via, index, config.route_mtu) for via in config.gateways]
+    for code in change_routes("replace", routes, gateway=0, protocol=_STATIC):
+        if code:
+            raise NetlinkError(code)
 
 
 def configure(
@@ -136,24 +149,9 @@ def configure(
     offloads: Offloads = Offloads.ALL,
     checksum_offload: bool = True,
 ) -> None:
-    """Add the Pod interface's addresses, set its offloads, bring it up and add default routes.
-
-    ``checksum_offload=False`` is the same as ``offloads=Offloads.NONE``.
-    """
-    index = link_index(ipr, ifname)
-    if any(address.version == 6 for address in addresses):
-        ipv6.switch_on("lo", ifname)  # the Pod also needs ::1
-    for address in addresses:
-        options = (
-            {"flags": _IFA_F_NODAD}
-            if address.version == 6
-            else {"broadcast": str(address.network.broadcast_address)}
-        )
-        ipr.addr("add", index=index, address=str(address.ip), prefixlen=address.network.prefixlen, **options)
-    (offloads if checksum_offload else Offloads.NONE).apply(ifname)
-    ipr.link("set", index=index, state="up")
-    for gateway in gateways:
-        ipr.route("replace", family=FAMILY[gateway.version], dst="default", gateway=str(gateway), oif=index)
+    """Like ``configure_pod_end``. ``checksum_offload=False`` is the same as ``offloads=Offloads.NONE``."""
+    offloads = offloads if checksum_offload else Offloads.NONE
+    configure_pod_end(PodEndConfig(ifname, addresses, gateways, offloads))
 
 
 def check(

@@ -48,7 +48,7 @@ from agent.datapath.underlay import Underlay
 from agent.features.egress.flows import EgressFlows
 from agent.features.egress.model import Bandwidth, LocalIP, PodEgress
 from agent.features.egress.snat import SourceNAT
-from agent.host import veth
+from agent.host import links, veth
 from agent.host.foreign_addresses import ForeignAddresses
 from agent.host.mac_mark import MACMark
 from agent.host.netlink import Netlink
@@ -109,14 +109,14 @@ async def run(arguments: argparse.Namespace) -> None:
         holder: dict[str, Any] = {
             "allocate": ipam,
             "create_pair": veth,
-            "configure": veth,
+            "configure_pod_end": veth,
             "add_pod_port": bridge,
             "add": interfaces,
             "install_pod": connectivity,
             "commit": programmer,
             "uninstall_pod": connectivity,
             "delete_port": bridge,
-            "delete": veth,
+            "delete": links,
             "release": ipam,
         }
         arm(holder[step], step, moment)

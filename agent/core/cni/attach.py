@@ -34,7 +34,6 @@ from agent.core.cni.recovery import InterfaceRecovery
 from agent.core.cni.requests import Request
 from agent.core.cni.results import Attachment, add_result
 from agent.core.interfaces import InterfaceStore
-from agent.core.nodes.podmtu import set_route_mtu
 from agent.core.policies.readiness import Readiness
 from agent.datapath.ovs.bridge import OVSBridge, random_mac
 from agent.datapath.pipeline.results import ProgrammerError
@@ -160,12 +159,11 @@ class PodAttacher:
                 )
             # Left by an interrupted attempt, so its ofport cannot be trusted.
             await self._parts.bridge.delete_port(name)
-        host_mac = await self._parts.netlink.run(
-            lambda ipr: veth.create_pair(ipr, name, request.ifname, request.netns, mac, mtu)
-        )
-        await self._parts.netlink.run(
-            lambda ipr: veth.configure(ipr, request.ifname, addresses, gateways, offloads=self._offloads),
-            request.netns,
+        limit = self._parts.node.egress_mtu
+        route_mtu = limit if limit < mtu else 0
+        pod_end = veth.PodEndConfig(request.ifname, addresses, gateways, self._offloads, route_mtu)
+        host_mac = await self._parts.netlink.call(
+            lambda: veth.connect(name, request.netns, mac, mtu, pod_end)
         )
         interface = PodInterface(
             name=name,
@@ -179,8 +177,6 @@ class PodAttacher:
             ifname=request.ifname,
             subnet=subnet,
         )
-        if limit := self._parts.node.egress_mtu:
-            await self._parts.netlink.run(lambda ipr: set_route_mtu(interface, limit, ipr), request.netns)
         await self._plug(request, interface)
         await self._announce(request, mac, addresses)
         return Attachment(name, host_mac, mac, addresses, gateways)

@@ -19,7 +19,7 @@ from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, CNIErr
 from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.naming import suffix
 from agent.core.cni.requests import Request
-from agent.host import veth
+from agent.host import links, veth
 from agent.net.model import IPAddress, PodInterface
 from runtime import log
 from runtime.pace import paced
@@ -46,7 +46,7 @@ class Detacher:
         try:
             for name in names:
                 async with self.locks.hold(name):
-                    await self._parts.netlink.run(partial(veth.set_state, host_name=name, state="down"))
+                    await self._parts.netlink.call(partial(links.set_state, name, "down"))
                     self._parts.interfaces.remove(name)
                 self._parts.connectivity.uninstall_pod(name)
             # Commit even if there are no names: an earlier attempt may have stopped here.
@@ -55,7 +55,7 @@ class Detacher:
             for name in names:
                 await self._parts.bridge.delete_port(name)
                 if not self._parts.node.traffic_mode.chained:
-                    await self._parts.netlink.run(lambda ipr, name=name: veth.delete(ipr, name))  # type: ignore[misc]
+                    await self._parts.netlink.call(partial(links.delete, name))
                 self.stale.pop(name, None)
                 self.disconnected.pop(name, None)
             await self._parts.route_pods()
@@ -91,7 +91,7 @@ class Detacher:
         )
         try:
             names.update(
-                dict.fromkeys(await self._parts.netlink.run(lambda ipr: veth.find_by_suffix(ipr, end)))
+                dict.fromkeys(await self._parts.netlink.call(lambda: veth.find_by_suffix(None, end)))
             )
         except (OSError, TimeoutError) as error:
             raise CNIError(

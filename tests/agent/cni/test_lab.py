@@ -415,7 +415,7 @@ def test_sigterm_ends_the_agent_with_a_request_under_way(node: Node) -> None:
     assert (status, error["code"]) == (1, 11)
 
 
-ADD_STEPS = ["allocate", "create_pair", "configure", "add_pod_port", "add", "install_pod", "commit"]
+ADD_STEPS = ["allocate", "create_pair", "configure_pod_end", "add_pod_port", "add", "install_pod", "commit"]
 DEL_STEPS = ["uninstall_pod", "commit", "delete_port", "delete", "release"]
 
 
