@@ -151,6 +151,10 @@ class OpenVSwitch:
             self._vswitchd.wait(PATIENCE)
         self._vswitchd = None
 
+    def signal_ovsdb(self, number: signal.Signals) -> None:
+        assert self._ovsdb is not None
+        self._ovsdb.send_signal(number)
+
     def kill_ovsdb(self) -> None:
         self._ovsdb = self._kill(self._ovsdb)
 

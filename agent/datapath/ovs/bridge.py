@@ -232,16 +232,21 @@ class OVSBridge:
         )
 
     async def add_pod_port(self, interface: PodInterface, netns: str, timeout: float = 5.0) -> int:
-        """Attach a Pod's host veth to the bridge and return its ofport."""
-        ids = container_external_ids(interface, netns)
-        await self.database.transact(
-            self.pin_ofports(), commands.ensure_port(self.name, interface.name, {"type": ""}, ids)
-        )
-        return (await self.wait_ofport(interface.name, timeout)).ofport
+        """Attach a Pod's host veth to the bridge and return its ofport. Waiting ports share a transaction."""
+        name, ids = interface.name, container_external_ids(interface, netns)
+        add = commands.ensure_port(self.name, name, {"type": ""}, ids)
+        # The caller's rollback would miss a port that is not in the cache yet.
+        undo = commands.delete_port(self.name, name) if self.port(name) is None else None
+        await self.database.transact_merged(name, self._pin_current_ofports, add, undo=undo)
+        return (await self.wait_ofport(name, timeout)).ofport
+
+    def _pin_current_ofports(self, api: Any) -> Any:
+        """``pin_ofports`` as one command for all ports of a transaction, evaluated when that starts."""
+        return self.pin_ofports()(api)
 
     async def delete_port(self, name: str) -> None:
-        """Delete a port if it exists."""
-        await self.database.transact(commands.delete_port(self.name, name))
+        """Delete a port if it exists. Waiting ports share a transaction."""
+        await self.database.transact_merged(name, commands.delete_port(self.name, name))
 
     async def wait_ofport(self, name: str, timeout: float = 5.0) -> Port:
         """Wait until a port has an ofport, and return it. Raises DatabaseError on failure or timeout."""

@@ -24,6 +24,7 @@ from ovsdbapp.backend.ovs_idl import Backend, connection, idlutils, transaction
 from ovsdbapp.backend.ovs_idl.command import BaseCommand
 from ovsdbapp.exceptions import TimeoutException
 
+from agent.datapath.ovs.writequeue import Outcome, WriteQueue
 from runtime import log
 from runtime.backoff import Backoff
 
@@ -68,6 +69,7 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
 NAMED = ("Bridge", "Port", "Interface")  # their rows have unique names, which never change
 
 QUEUE_LIMIT = 256  # transactions waiting for the thread; more than that are refused
+_CLOSED = "The connection to ovsdb-server is closed."
 
 
 class DatabaseError(Exception):
@@ -153,21 +155,18 @@ class _Api(Backend):  # type: ignore[misc]  # ovsdbapp has no type hints
 
 
 class _Result:
-    """Replaces ovsdbapp's result queue, and passes a transaction's result to an asyncio future."""
+    """Replaces ovsdbapp's result queue, and passes a transaction's outcome to the event loop."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, future: asyncio.Future[Any]) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, done: Callable[[Outcome], None]) -> None:
         self._loop = loop
-        self._future = future
+        self._done = done
 
     def put(self, value: Any) -> None:
+        outcome = value.ex if isinstance(value, idlutils.ExceptionResult) else value or ()
         try:
-            self._loop.call_soon_threadsafe(self._set, value)
+            self._loop.call_soon_threadsafe(self._done, outcome)
         except RuntimeError:  # the loop is closed
             pass
-
-    def _set(self, value: Any) -> None:
-        if not self._future.done():
-            self._future.set_result(value)
 
 
 def _describe(error: BaseException) -> str:
@@ -198,6 +197,7 @@ class Database:
         self._listeners: list[Callable[[], None]] = []
         self._changed = asyncio.Event()
         self._closed = False
+        self._writes = WriteQueue(self._commit)
 
     async def connect(self, patience: float | None = None) -> None:
         """Connect and load the rows, retrying for up to ``patience`` seconds (None: forever).
@@ -231,7 +231,7 @@ class Database:
         for table, columns in COLUMNS.items():
             helper.register_columns(table, list(columns))
         conn = connection.Connection(_Mirror(self.endpoint, helper, self._publish), timeout=self.timeout)
-        # The library's queue holds one transaction and blocks the caller on the second.
+        # The library's queue holds one entry, so ``stop`` could block behind a transaction.
         conn.txns.close()
         conn.txns = connection.TransactionQueue(QUEUE_LIMIT)
         api = _Api(conn)
@@ -313,28 +313,56 @@ class Database:
 
         A transaction that timed out may still commit. A rollback by the caller is queued after it.
         """
-        if self._conn is None or self._api is None:
-            raise DatabaseError("The connection to ovsdb-server is closed.")
-        loop = asyncio.get_running_loop()
-        timeout = timeout or self.timeout
-        conn = self._conn
-        txn = transaction.Transaction(self._api, conn, timeout=timeout, check_error=True, log_errors=False)
-        for command in commands:
-            txn.add(command(self._api))
-        future: asyncio.Future[Any] = loop.create_future()
-        txn.results = _Result(loop, future)
-        if conn.txns.qsize() >= QUEUE_LIMIT:
+        return await self._result(self._queue(commands, timeout or self.timeout), timeout or self.timeout)
+
+    async def transact_merged(self, key: str, *commands: Command, undo: Command | None = None) -> None:
+        """Like ``transact``, but share the transaction with waiting callers that have other keys.
+
+        ``key`` names the only port that the commands add or delete. Another caller's error has no effect.
+        After a failure or a cancellation the commands may still commit, so ``undo`` is queued behind them.
+        """
+        future = self._queue(commands, self.timeout, key)
+        try:
+            await self._result(future, self.timeout)
+        except BaseException:
+            if undo is not None:
+                self._writes.add([undo], self.timeout, key)
+            raise
+
+    def _queue(
+        self, commands: Sequence[Command], timeout: float, key: str | None = None
+    ) -> asyncio.Future[Outcome]:
+        if self._conn is None:
+            raise DatabaseError(_CLOSED)
+        if len(self._writes) >= QUEUE_LIMIT:
             raise DatabaseError(
                 f"{QUEUE_LIMIT} transactions wait for ovsdb-server already: this one is refused."
             )
-        conn.txns.put(txn)
+        return self._writes.add(commands, timeout, key)
+
+    async def _result(self, future: asyncio.Future[Outcome], timeout: float) -> Sequence[Any]:
         try:
             async with asyncio.timeout(timeout):
-                result = await future
-        except TimeoutError:
-            raise DatabaseError(f"ovsdb-server did not answer a transaction within {timeout:g} s.") from None
-        if isinstance(result, idlutils.ExceptionResult):
-            if isinstance(result.ex, TimeoutException):
-                raise DatabaseError(f"ovsdb-server did not answer a transaction within {timeout:g} s.")
-            raise DatabaseError(f"A transaction failed: {_describe(result.ex)}") from result.ex
-        return list(result or ())
+                outcome = await future
+        except TimeoutError as error:
+            outcome = error
+        if isinstance(outcome, TimeoutError | TimeoutException):
+            raise DatabaseError(f"ovsdb-server did not answer a transaction within {timeout:g} s.")
+        if isinstance(outcome, Exception):
+            raise DatabaseError(f"A transaction failed: {_describe(outcome)}") from outcome
+        return list(outcome)
+
+    def _commit(self, commands: Sequence[Command], timeout: float, done: Callable[[Outcome], None]) -> None:
+        """Hand a transaction to the OVSDB thread."""
+        loop, conn, api = asyncio.get_running_loop(), self._conn, self._api
+        try:
+            if conn is None or api is None:
+                raise DatabaseError(_CLOSED)
+            txn = transaction.Transaction(api, conn, timeout=timeout, check_error=True, log_errors=False)
+            for command in commands:
+                txn.add(command(api))
+        except Exception as error:  # the queue must go on
+            loop.call_soon(done, error)
+            return
+        txn.results = _Result(loop, done)
+        conn.txns.put(txn)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import json
+import signal
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -13,7 +14,7 @@ import pytest_asyncio
 
 from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import OVSBridge
-from agent.datapath.ovs.database import Database, DatabaseError
+from agent.datapath.ovs.database import Command, Database, DatabaseError
 from agent.net.model import PodInterface
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.patience import stretched
@@ -316,13 +317,127 @@ async def test_a_setting_that_somebody_else_writes_meanwhile_stays(
     assert get(ovs, "open_vswitch", ".", "other_config") == '{max-revalidator="200"}'
 
 
-async def test_many_writers_at_once(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
-    names = [f"p{number:03}-000000" for number in range(30)]
+def adding(bridge: OVSBridge, names: list[str]) -> list[asyncio.Task[int]]:
+    return [
+        asyncio.create_task(bridge.add_pod_port(pod(name), "/run/netns/x", stretched(20))) for name in names
+    ]
+
+
+def with_veths(ovs: OpenVSwitch, count: int) -> list[str]:
+    names = [f"p{number:03}-000000" for number in range(count)]
     for name in names:
         add_veth(ovs, name)
-    ofports = await asyncio.gather(*(bridge.add_pod_port(pod(name), "/run/netns/x") for name in names))
-    assert len(set(ofports)) == len(names)
+    return names
+
+
+def transactions_on_ports(ovs: OpenVSwitch) -> int:
+    """Count the transactions in the database's log that changed the Port table."""
+    lines = (ovs.run_dir / "conf.db").read_text().splitlines()
+    return sum("Port" in json.loads(line) for line in lines if line.startswith("{"))
+
+
+def listed(ovs: OpenVSwitch) -> list[str]:
+    return ovs.vsctl("list-ports", "br-int").split()
+
+
+async def test_waiting_ports_share_a_transaction(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
+    names, before = with_veths(ovs, 30), transactions_on_ports(ovs)
+    assert len(set(await asyncio.gather(*adding(bridge, names)))) == len(names)
     assert {interface.name for interface in bridge.pod_interfaces()} == set(names)
+    assert transactions_on_ports(ovs) == before + 2  # the first port does not wait for the others
+    await asyncio.gather(*map(bridge.delete_port, names))
+    assert (listed(ovs), transactions_on_ports(ovs)) == ([], before + 4)
+
+
+async def test_bad_ports_do_not_fail_the_others(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
+    """One is rejected by its command, one by ovsdb-server, and one by vswitchd."""
+    ovs.vsctl("--no-wait", "add-br", "br-other", "--", "add-port", "br-other", "theirs")
+    ovs.vsctl("--no-wait", "add-bond", "br-other", "bond", "member", "member-2")
+    await bridge.database.wait_for("the bond", lambda: bridge.database.find("Port", "bond"), stretched(5))
+    errors = {"theirs": "another bridge", "member": "constraint violation", "no-device": "cannot open"}
+    good = with_veths(ovs, 4 * len(errors))
+    for number, (bad, error) in enumerate(errors.items()):
+        names = good[4 * number : 4 * number + 4]
+        tasks = adding(bridge, [*names[:3], bad, names[3]])
+        with pytest.raises(DatabaseError, match=error):
+            await tasks.pop(3)
+        assert all(await asyncio.gather(*tasks))
+    await bridge.delete_port("no-device")
+    assert listed(ovs) == good
+    assert ovs.vsctl("list-ports", "br-other").split() == ["bond", "theirs"]
+
+
+async def test_cancelled_additions_leave_no_port_and_cancel_no_other(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    names = with_veths(ovs, 6)
+    tasks = adding(bridge, names)
+    await asyncio.sleep(0)  # the first transaction has begun, and the others wait
+    for task in tasks[::2]:
+        task.cancel()
+    assert all(await asyncio.gather(*tasks[1::2]))
+    await bridge.set_round_number(1)  # it follows the rollbacks
+    assert all(task.cancelled() for task in tasks[::2])
+    assert listed(ovs) == names[1::2]
+
+
+async def test_cancelled_addition_keeps_a_port_that_existed(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
+    names = with_veths(ovs, 1)
+    await asyncio.gather(*adding(bridge, names))
+    (again,) = adding(bridge, names)
+    await asyncio.sleep(0)
+    again.cancel()
+    await asyncio.wait([again])
+    await bridge.set_round_number(1)
+    assert listed(ovs) == names
+
+
+async def test_changes_of_one_port_keep_their_order(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
+    first, kept, removed, direct = with_veths(ovs, 4)
+    await asyncio.gather(*adding(bridge, [kept, direct]))
+
+    def add(name: str) -> Command:
+        return commands.ensure_port(bridge.name, name, {}, {})
+
+    database = bridge.database
+    await asyncio.gather(
+        database.transact_merged(first, add(first)),
+        bridge.delete_port(kept),
+        database.transact_merged(removed, add(removed)),
+        database.transact_merged(kept, add(kept)),
+        bridge.delete_port(removed),
+        bridge.delete_port(direct),
+        database.transact(add(direct)),
+    )
+    assert listed(ovs) == [first, kept, direct]
+
+
+async def test_burst_survives_ovsdb_server_killed_before_its_reply(
+    ovs: OpenVSwitch, bridge: OVSBridge
+) -> None:
+    names = with_veths(ovs, 8)
+    bridge.database.timeout = stretched(30)
+    ovs.signal_ovsdb(signal.SIGSTOP)
+    tasks = adding(bridge, names)
+    await asyncio.sleep(0)
+    tasks.pop().cancel()
+    await asyncio.to_thread(ovs.kill_ovsdb)
+    await asyncio.to_thread(ovs.start_ovsdb)
+    assert len(set(await asyncio.gather(*tasks))) == len(tasks)
+    await bridge.set_round_number(1)
+    assert listed(ovs) == names[:-1]
+
+
+async def test_burst_that_timed_out_leaves_no_port(ovs: OpenVSwitch, bridge: OVSBridge) -> None:
+    names = with_veths(ovs, 4)
+    bridge.database.timeout = 0.3
+    ovs.signal_ovsdb(signal.SIGSTOP)
+    errors = await asyncio.gather(*adding(bridge, names), return_exceptions=True)
+    assert {str(error) for error in errors} == {"ovsdb-server did not answer a transaction within 0.3 s."}
+    ovs.signal_ovsdb(signal.SIGCONT)
+    bridge.database.timeout = stretched(30)
+    await bridge.set_round_number(1)
+    assert listed(ovs) == []
 
 
 async def test_connecting_to_nothing_gives_up_with_a_sentence(tmp_path: Path) -> None:
