@@ -66,7 +66,10 @@ class UserspaceTableWithSCTP(UserspaceTable):
             ):
                 raise OSError("ovs-vswitchd is disconnected or busy")
         if len(others) < len(entries):
-            await self._programmer.purge_cache()
+            try:
+                await self._programmer.wait_sent_enforced()
+            except (OpenFlowError, ProgrammerError) as error:
+                raise OSError(str(error)) from error
         return others
 
 

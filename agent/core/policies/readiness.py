@@ -13,8 +13,10 @@ from __future__ import annotations
 import asyncio
 import enum
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
+from agent.datapath.pipeline.results import ProgrammerError
 from runtime import log
 from runtime.loopclock import loop_time
 from runtime.timeouts import wait_for, wait_for_event
@@ -22,6 +24,7 @@ from runtime.timeouts import wait_for, wait_for_event
 logger = log.get(__name__)
 
 MAX_MARKERS = 16384  # UIDs remembered; allows for churn of some hundreds of Pods
+REVALIDATION_TIMEOUT = 1.0  # seconds; resolvers must not give up on a Node that is merely busy
 
 
 class Readiness(enum.Enum):
@@ -40,6 +43,8 @@ class PolicyReadiness:
         self._received = 0
         self._realized = -1
         self._last_name_change = 0  # the event count
+        self._names_enforced = 0  # the last such change that cached flows are known to follow
+        self.wait_enforced: Callable[[], Awaitable[None]] | None = None  # for the datapath's cache
         self._synced = False
         self._disconnected_since = loop_time()
         self._changed = asyncio.Event()
@@ -121,7 +126,14 @@ class PolicyReadiness:
 
         It does not wait for later events, so policy changes do not delay responses with known addresses.
         """
-        return await self._wait_until(self._last_name_change, timeout)
+        change = self._last_name_change
+        if not await self._wait_until(change, timeout):
+            return False
+        if self.wait_enforced is not None and self._names_enforced < change:
+            with suppress(TimeoutError, ProgrammerError):
+                await wait_for(self.wait_enforced(), REVALIDATION_TIMEOUT)
+            self._names_enforced = change
+        return True
 
     async def _wait_until(self, floor: int, timeout: float) -> bool:
         deadline = loop_time() + timeout

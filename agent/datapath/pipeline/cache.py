@@ -1,16 +1,16 @@
-"""Purge the userspace datapath's megaflow cache after each flow change.
+"""Purge the userspace datapath's megaflow cache after each flow change, if the OVS version needs it.
 
-The revalidators of OVS 3.1 miss some entries. After about 3% of random policy changes, some Pod pairs kept
-the old verdict, in both directions, for as long as traffic kept the entry alive. ``revalidator/purge`` fixed
-every case. Upstream's end-to-end suite hit the same problem on this datapath. A second purge follows shortly
-after the first, because a purge skips entries that a revalidator is holding.
+If megaflows overlap, older revalidators can modify the wrong one. The other then keeps its old verdict for as
+long as traffic keeps it alive. OVS commit 21410ff80 fixed that. A second purge follows shortly after the
+first, because a purge skips entries that a revalidator is holding.
 
-The kernel datapath does not need this. See also revalidation.py.
+Newer versions and the kernel datapath rely on revalidation alone. See revalidation.py.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -21,6 +21,16 @@ log = logging.get(__name__)
 
 AGAIN = 0.3  # seconds after the last change
 TIMEOUT = 2.0  # seconds; vswitchd may be about to die
+VERSION_TIMEOUT = 5.0  # seconds
+
+
+def needs_purge(version: str) -> bool:
+    """Return whether this version of ovs-vswitchd may keep stale verdicts. An unknown version may."""
+    if (found := re.search(r"(\d+)\.(\d+)\.(\d+)", version)) is None:
+        return True
+    release = tuple(map(int, found.groups()))
+    # Snapshots from the development of 3.2 call themselves 3.1.90 or 3.2.0, with or without the fix.
+    return not ((3, 1, 3) <= release < (3, 1, 90) or release >= (3, 2, 1))
 
 
 class DatapathCache:
@@ -29,9 +39,23 @@ class DatapathCache:
     def __init__(self, control: Callable[[], Path]) -> None:
         self._control = control
         self._again: asyncio.Task[None] | None = None
+        self._needs_purge = True
+
+    async def check_version(self) -> None:
+        """Ask the running ovs-vswitchd for its version. The one in OVSDB can be that of its predecessor."""
+        try:
+            version = await unixctl.call(self._control(), "version", timeout=VERSION_TIMEOUT)
+        except unixctl.UnixctlError as error:
+            log.warning("Failed to read the version of ovs-vswitchd: %s", error)
+            version = ""
+        self._needs_purge = needs_purge(version)
+        if self._needs_purge:
+            log.info("This version of ovs-vswitchd needs its cache purged after each flow change")
 
     async def forget(self) -> None:
-        """Purge the megaflow cache now, and again shortly afterwards unless ``stop`` is called."""
+        """If the version needs it, purge the cache now, and again shortly afterwards unless stopped."""
+        if not self._needs_purge:
+            return
         if self._again is not None:
             self._again.cancel()
         await self._purge()

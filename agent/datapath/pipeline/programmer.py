@@ -256,6 +256,8 @@ class FlowProgrammer:
             self._packet_ins.attach(connection)
         detector = DriftDetector(connection, self.layout)
         await detector.start()
+        if self._cache is not None:
+            await self._cache.check_version()  # each restart of vswitchd ends the connection
         if self._synchronized:
             await self._restore(connection)
             self._ready.set()
@@ -366,7 +368,7 @@ class FlowProgrammer:
         """Send all changes since the last commit as one atomic bundle.
 
         The commit continues if the caller is cancelled: it includes other owners' changes, and an interrupted
-        commit would leave the switch's state unknown.
+        commit would leave the switch's state unknown. Cached flows follow later; see ``wait_enforced``.
         """
         if not self._synchronized:
             return CommitResult(deferred=True)
@@ -378,6 +380,13 @@ class FlowProgrammer:
     async def wait_enforced(self) -> None:
         """Commit, and wait until no cached flow has an earlier verdict. Raises ProgrammerError."""
         await self.commit()
+        await self._revalidation.wait()
+
+    async def wait_sent_enforced(self) -> None:
+        """Like ``wait_enforced``, for flow modifications from ``send``. Also raises OpenFlowError."""
+        await self.barrier()
+        self._revalidation.note_change()
+        await self.purge_cache()
         await self._revalidation.wait()
 
     def _committed(self, commit: asyncio.Task[CommitResult]) -> None:
@@ -405,7 +414,7 @@ class FlowProgrammer:
         return result
 
     async def purge_cache(self) -> None:
-        """Make the userspace datapath forget its cached flows (see cache.py)."""
+        """Purge the userspace datapath's cached flows, if its version needs that (see cache.py)."""
         if self._cache is not None:
             await self._cache.forget()
 

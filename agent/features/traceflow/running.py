@@ -93,7 +93,7 @@ class RunningTrace:
         try:
             far = await self._prepare()
             around.flows.install(self, self._trace)
-            await around.programmer.commit()
+            await around.programmer.wait_enforced()  # a cached flow would forward the packet unobserved
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._spec.seconds + LATE):
                     await self._observe(far)

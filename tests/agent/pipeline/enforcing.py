@@ -89,8 +89,7 @@ class Agent:
         self.priorities.close()
 
     async def settled(self) -> None:
-        """OVS answers to a commit before its datapath has forgotten what it cached of the old flows, and now
-        and then it keeps an entry for good: see agent.datapath.pipeline.cache."""
+        """Wait until the datapath has no cached flow from before the last commit."""
         for command in ("purge", "wait", "purge"):
             await asyncio.to_thread(self.net.ovs.appctl, f"revalidator/{command}")
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from agent.core.policies.readiness import MAX_MARKERS, PolicyReadiness, Readiness
+from agent.core.policies.readiness import MAX_MARKERS, REVALIDATION_TIMEOUT, PolicyReadiness, Readiness
 from runtime.loopclock import loop_time
 from tests.support.virtualtime import takes
 
@@ -109,3 +109,17 @@ async def test_dns_responses_wait_for_new_addresses_but_not_for_later_policies()
     waiting.note_received()
     assert await waiting.wait_names_realized(0)
     assert not await waiting.wait_realized(0)
+
+
+@pytest.mark.parametrize(("revalidation", "delay"), [(0.2, 0.2), (60, REVALIDATION_TIMEOUT)])
+async def test_dns_responses_with_new_addresses_wait_for_cached_flows(
+    revalidation: float, delay: float
+) -> None:
+    waiting = readiness(Controller())
+    waiting.wait_enforced = lambda: asyncio.sleep(revalidation)
+    waiting.note_name_change()
+    waiting.note_realized(waiting.received)
+    began = loop_time()
+    for _ in range(2):  # the second response has no new address
+        assert await waiting.wait_names_realized(2)
+        assert loop_time() - began == pytest.approx(delay)
