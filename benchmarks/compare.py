@@ -119,7 +119,7 @@ BENCHMARKS = (
         ("20,000 flows, narrow", "20,000 flows, wide", "15,000 flows of"),
         ("ordered rules", "memory", "agent restart", "CNI", "vswitchd killed"),
     ),
-    Benchmark("pod_start", slow=("no rule", "peer")),
+    Benchmark("pod_start", slow=("no rule", "peer", "100 Pods at once")),
     Benchmark("realization", ("policy updated", "labels changed"), ("3,000 policies",), "--repeat 20"),
     Benchmark(
         "policies",

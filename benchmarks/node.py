@@ -3,8 +3,8 @@
 - agent restart: after SIGKILL, from exec to "synchronized" in the log, with 3,000 policies in 15,000 flows.
   Mods are counted in vswitchd's log of received messages.
 - vswitchd killed: the longest reply gap between two Pods, probed every 10 ms, with about 1,000 flows.
-- CNI ADD, DEL: the plugin's total run time, as a container runtime sees it. For Pods that start at once,
-  on the node with 3,000 policies, "s" is the time until the last one has its network.
+- CNI ADD, DEL: the installed plugin's total run time, as a container runtime sees it. For Pods that start at
+  once, on the node with 3,000 policies, "s" is the time until the last one has its network.
 - memory: the named process's RSS in MB.
 """
 
@@ -16,15 +16,18 @@ import os
 import re
 import statistics
 import subprocess
+import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import cache, partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from agent.container.install_cni import install_plugin
 from benchmarks import common
 from benchmarks.realization import SPACE, TARGETS, one_of_many
 from client.resources import NETWORK_POLICIES, PODS
@@ -80,7 +83,7 @@ class NodeBench:
     def memory(self, process: str) -> dict[str, Any]:
         return {"MB": float(self.lab.process(process)["memory"])}
 
-    async def run(self) -> Rows:
+    async def create_pods(self) -> None:
         # Upstream's scenario has only the target Pods; the extra pair is for probing.
         wanted = [
             pods.pod(f"{SPACE}/client", {"app": "client"}, node=NODE),
@@ -90,10 +93,13 @@ class NodeBench:
                 for i in range(common.size(TARGETS, smoke=1))
             ),
         ]
-        await common.pause(2)
-        self.rows[IDLE] = self.memory(f"{NODE}/antrea-agent")
         await apply.apply_all(self.client, [pods.namespace(SPACE), *wanted])
         await self.lab.wait_pods_ready(self.client, timeout=stretched(60))
+
+    async def run(self) -> Rows:
+        await common.pause(2)
+        self.rows[IDLE] = self.memory(f"{NODE}/antrea-agent")
+        await self.create_pods()
         await self.cni()
         few, many = common.size((FEW, MANY), smoke=(2, 4))
         await self.create(range(few))
@@ -104,6 +110,14 @@ class NodeBench:
         self.rows[CONTROLLER] = self.memory("antrea-controller")
         await self.restart()
         await asyncio.to_thread(self.lab.run_on_node, NODE, ["ovs-appctl", "vlog/set", "vconn:console:info"])
+        await self.cni_burst()
+        return self.rows
+
+    async def run_burst(self) -> Rows:
+        """Measure only the row BURST, on the same node as ``run``."""
+        await self.create_pods()
+        await self.create(range(common.size(MANY, smoke=4)))
+        await self.until_quiet()
         await self.cni_burst()
         return self.rows
 
@@ -211,10 +225,16 @@ class NodeBench:
 
     @asynccontextmanager
     async def _without_kubelet(self) -> AsyncIterator[kubelet_config.KubeletConfig]:
-        """Stop the lab's kubelet, so that it does not call the plugin too."""
+        """Stop the lab's kubelet, so that it does not call the plugin too, and install the plugin.
+
+        The lab of an older revision compiles the plugin on each call, which would count against it.
+        """
         await asyncio.to_thread(self.lab.stop_process, f"{NODE}/kubelet")
         try:
-            yield kubelet_config.read(self.node.kubelet / "config.json")
+            with tempfile.TemporaryDirectory(prefix="antrea-cni-") as directory:
+                await asyncio.to_thread(install_plugin, Path(directory))
+                config = kubelet_config.read(self.node.kubelet / "config.json")
+                yield replace(config, cni_command=[f"{directory}/antrea"])
         finally:
             await asyncio.to_thread(self.lab.start_process, f"{NODE}/kubelet")
 
@@ -275,12 +295,12 @@ def tail(path: Path, offset: int) -> bytes:
 
 
 @cache
-def measured() -> Rows:
-    """Measure all rows in one lab."""
+def measured(scenario: Callable[[NodeBench], Awaitable[Rows]] = NodeBench.run) -> Rows:
+    """Measure the rows of a scenario in one lab."""
 
     async def bench() -> Rows:
         async with lab.client() as client:
-            return await NodeBench(lab, client).run()
+            return await scenario(NodeBench(lab, client))
 
     lab = lab_of_checkout("bench-node")
     try:

@@ -1,7 +1,8 @@
-"""Measure how long CNI ADD waits for another Node: ``python -m benchmarks.pod_start`` (root, Open vSwitch).
+"""Measure how long CNI ADD takes: ``python -m benchmarks.pod_start`` (root, Open vSwitch).
 
-The lab has two nodes. A Pod on the second has a Drop rule, whose peers a label selects. Pods with and without
-that label take turns to start on the first. The time is the plugin's, as a container runtime sees it.
+The time is the installed plugin's, as a container runtime sees it. For single Pods, the lab has two nodes.
+A Pod on the second has a Drop rule, whose peers a label selects. Pods with and without that label take turns
+to start on the first. The last row is that of ``benchmarks.flows``, without the other rows of its lab.
 """
 
 from __future__ import annotations
@@ -10,8 +11,8 @@ import asyncio
 import json
 from functools import cache
 
-from benchmarks import common
-from benchmarks.node import CNI_RUNS, NodeBench, percentiles, run_plugin
+from benchmarks import common, node
+from benchmarks.node import BURST, CNI_RUNS, NodeBench, percentiles, run_plugin
 from benchmarks.realization import SPACE
 from client.resources import CLUSTER_POLICIES
 from lab import apply, pods
@@ -21,8 +22,8 @@ from tests.support.waiting import eventually
 
 PEER, TARGET = {"app": "peer"}, {"app": "target"}
 LABELS = {"no rule concerns the Pod": {}, "peer of a rule on another Node": PEER}
-ROWS = list(LABELS)
-COLUMNS = ("row", "p50 ms", "p99 ms", "samples")
+ROWS = [*LABELS, BURST]
+COLUMNS = ("row", "s", "p50 ms", "p99 ms", "samples")
 WARM_UP = 2  # Pods of each row that are not counted
 POLICY = {
     "apiVersion": CLUSTER_POLICIES.api_version,
@@ -63,7 +64,7 @@ class Bench(NodeBench):
 
 @cache
 def measured() -> dict[str, common.Row]:
-    """Measure both rows in one lab."""
+    """Measure both rows of single Pods in one lab."""
 
     async def measure() -> dict[str, common.Row]:
         async with lab.client() as client:
@@ -80,10 +81,13 @@ def measured() -> dict[str, common.Row]:
             lab.down()
 
 
+def measure_row(row: str, _: common.Progress) -> common.Row:
+    return (node.measured(NodeBench.run_burst) if row == BURST else measured())[row]
+
+
 def main() -> None:
-    arguments = common.parser("CNI ADD with and without a rule on another Node.", ROWS).parse_args()
-    title = f"CNI ADD on one of two Nodes; {common.conditions()}"
-    common.run(title, COLUMNS, ROWS, lambda row, _: measured()[row], arguments)
+    arguments = common.parser("CNI ADD of single Pods and of many at once.", ROWS).parse_args()
+    common.run(f"CNI ADD; {common.conditions()}", COLUMNS, ROWS, measure_row, arguments)
 
 
 if __name__ == "__main__":

@@ -78,7 +78,7 @@ BENCHMARKS = [
     case("multicluster --repeat=1 --services=1 --identities=1", 2, LAB),
     case(f"packetcapture {only('20,000')}", 1, LAB),
     case("packets", 4),
-    case("pod_start", 2, LAB),
+    case("pod_start", 3, LAB),
     case(f"policies {only('10,000 priorities', '5,000 CIDRs', 'named port')}", 3, LAB),
     case(f"realization --repeat=2 {only('updated', 'deleted', 'labels', 'at once')}", 5, LAB),
     case(f"replicas --repeat=1 {only('agent: hangs', 'leader: stopped')}", 2, LAB, FAILOVER),
