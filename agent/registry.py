@@ -11,6 +11,7 @@ from agent.config import Settings
 from agent.core.feature import Feature
 from agent.features.acceleration.feature import HostNetworkAcceleration
 from agent.features.antreaipam.feature import AntreaIPAM, Bridging
+from agent.features.bandwidth.feature import PodBandwidth
 from agent.features.bgp.feature import BGP
 from agent.features.conntracksettings.feature import ConntrackSettings
 from agent.features.drops.feature import Drops
@@ -53,6 +54,7 @@ FEATURES: tuple[type[Feature], ...] = (
     AntreaIPAM,
     Bridging,
     Pods,
+    PodBandwidth,
     ExternalNode,
     NetworkPolicies,
     Layer7,

@@ -57,6 +57,11 @@ class DropReason(enum.StrEnum):
     TRAFFIC_CONTROL = "TrafficControl", 23, "A TrafficControl redirects the packet to a port that is missing."
     # No flow drops these packets, so they have no code.
     EGRESS_BANDWIDTH = "EgressBandwidth", 0, "The packet exceeds the bandwidth limit of its Egress."
+    POD_BANDWIDTH = (
+        "PodBandwidth",
+        0,
+        "The packet exceeds a bandwidth annotation of its sender or receiver, on the userspace datapath.",
+    )
     PACKET_IN_LIMIT = (
         "PacketInLimit",
         0,

@@ -49,6 +49,7 @@ MODES: dict[str, dict[str, Any]] = {
 WITHOUT_SWITCH = {
     **dict.fromkeys(("LocalAPI", "Ports", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
     **dict.fromkeys(("NodeProbes", "OVSHealth", "HostTables", "Drops"), "always runs"),
+    "PodBandwidth": "always runs on the userspace datapath",
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",

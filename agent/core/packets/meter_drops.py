@@ -8,7 +8,11 @@ from collections.abc import Callable, Mapping
 
 from agent.datapath.openflow.connection import OpenFlowError
 from agent.datapath.pipeline.client import FlowProgrammer, ProgrammerError
-from agent.datapath.pipeline.namespace_meters import IGMP_METERS
+from agent.datapath.pipeline.namespace_meters import (
+    EGRESS_BANDWIDTH_METERS,
+    IGMP_METERS,
+    INGRESS_BANDWIDTH_METERS,
+)
 from agent.datapath.pipeline.packet_in_flows import DNS_METER, FRAGMENT_METER
 from agent.net.wellknown import EGRESS_MARKS
 from apis.antrea.drops import DropReason
@@ -23,6 +27,8 @@ def _reason_of(meter: int) -> DropReason | None:
     """Return None for a meter that drops only copies, probes, or packets that a flow has counted."""
     if meter in EGRESS_MARKS:
         return DropReason.EGRESS_BANDWIDTH
+    if meter in EGRESS_BANDWIDTH_METERS or meter in INGRESS_BANDWIDTH_METERS:
+        return DropReason.POD_BANDWIDTH
     if meter in (DNS_METER, FRAGMENT_METER) or meter in IGMP_METERS:
         return DropReason.PACKET_IN_LIMIT
     return None

@@ -30,14 +30,19 @@ def families(layout: Layout) -> tuple[int, ...]:
     return tuple(number for number, each in ((4, Feature.IPV4), (6, Feature.IPV6)) if each in layout.features)
 
 
+def entrances(layout: Layout) -> Iterator[tuple[bytes, t.Table | None]]:
+    """Yield the match of each protocol that the Node forwards, and the first table of its pipeline."""
+    for version in families(layout):
+        yield m.ip(version), layout.first_of(PipelineKind.IP)
+    if (arp := layout.first_of(PipelineKind.ARP)) is not None:
+        yield m.arp(), arp
+
+
 def entry_flows(build: Builder) -> Iterator[Flow]:
     """Yield the flows that steer IP and ARP into their pipelines, and the default table-miss flows."""
     layout = build.layout
-    ip, arp = layout.first_of(PipelineKind.IP), layout.first_of(PipelineKind.ARP)
-    for version in families(layout):
-        yield build.flow(ROOT_CLASSIFIER, NORMAL, m.ip(version), goto=ip)
-    if arp is not None:
-        yield build.flow(ROOT_CLASSIFIER, NORMAL, m.arp(), goto=arp)
+    for protocol, first in entrances(layout):
+        yield build.flow(ROOT_CLASSIFIER, NORMAL, protocol, goto=first)
     for table in layout.tables:
         if table.learned or table.own_miss:
             continue

@@ -37,6 +37,8 @@ NUMBERS = range(1024, 32768)  # a Namespace needs at most four, and only while i
 # Meters of one Pod, indexed by its OVS port.
 IGMP_METERS = range(NUMBERS.stop, NUMBERS.stop + 65536)
 _DNS_COPY_METERS = range(IGMP_METERS.stop, IGMP_METERS.stop + 65536)
+EGRESS_BANDWIDTH_METERS = range(_DNS_COPY_METERS.stop, _DNS_COPY_METERS.stop + 65536)
+INGRESS_BANDWIDTH_METERS = range(EGRESS_BANDWIDTH_METERS.stop, EGRESS_BANDWIDTH_METERS.stop + 65536)
 BACKGROUND_PERCENT = 20  # of the usual rates
 POD_PERCENT = 25  # of its Namespace's rate
 _ALL = "*"  # in place of a Namespace

@@ -134,6 +134,7 @@ STAGED_RULE = _reg(3)
 COUNTED, HAS_COUNTER, MIRRORED = _reg(10, 8, 8), _reg(10, 9, 9), _reg(10, 10, 10)
 WOKEN = _reg(10, 11, 11)  # it has cleared ASLEEP_MARK
 DNS_COPIED = _reg(10, 12, 12)  # the flow exporter has a copy of this DNS response
+METERED = _reg(10, 13, 13)  # it has passed the meter of its receiver's bandwidth limit
 DELIVERING = _reg(10, 20, 20)  # the packet is about to be output (see Builder.deliver)
 # The sender's TrafficControl action. Upstream has it in reg4, which is restored from STATE_LABEL here.
 TC_ACTION = _reg(10, 21, 22)

@@ -1,0 +1,1 @@
+"""The bandwidth annotations of Pods, on the userspace datapath."""
