@@ -45,6 +45,8 @@ from apiserver.watch.watcher import Marker, Watcher
 KnownPods = Callable[[str], Iterable[tuple[str, str, str]]]
 """Returns (namespace, name, uid) of each Pod on a node whose changes have all been published."""
 
+Confirmation = Callable[[str, Mapping[str, str]], bytes | None]
+"""Returns a protobuf frame if a node's query shows that it has a store's current objects; otherwise None."""
 
 BEAT = 0.2  # seconds
 
@@ -54,7 +56,7 @@ class AgentWatch:
 
     ``optional`` has further resources, by the query parameter and value that request each.
     ``checkpoint`` returns the frame with a node's current checkpoint. It also takes the version from which
-    the watch resumes, or 0.
+    the watch resumes, or 0. The frame from one of the ``confirmations`` replaces its store's initial state.
     """
 
     def __init__(
@@ -65,7 +67,9 @@ class AgentWatch:
         watch_limit: int = 262_144,
         optional: Mapping[tuple[str, str], ResourceInfo] | None = None,
         checkpoint: Callable[[str, int], bytes] | None = None,
+        confirmations: Mapping[str, Confirmation] | None = None,
     ) -> None:
+        self._confirmations = confirmations or {}
         self._checkpoint = checkpoint
         self._stores = stores
         self._infos = {info.store: info for info in infos}
@@ -121,7 +125,11 @@ class AgentWatch:
             if checkpoint is not None:
                 watcher.queue((holds.CHECKPOINT, checkpoint(node, version)))
         else:
-            first = [encoder.marker(pod) for pod in pods]
+            for store, confirm in self._confirmations.items():
+                if store in infos and media is Media.PROTOBUF and (frame := confirm(node, ctx.query)):
+                    snapshot.omit(store)
+                    first.append(frame)
+            first += map(encoder.marker, pods)
             if checkpoint is not None:
                 first.append(checkpoint(node, 0))
             first.append(encoder.bookmark(self._stores.version, True))

@@ -1,6 +1,6 @@
 """Route HTTP requests to their handlers.
 
-    request → authentication → authorization → in-flight limit → discovery, path, resource or fallback
+    request → authentication → authorization → pacing → in-flight limit → handler
 
 Every failure becomes a Status; no client input can crash the process.
 """
@@ -44,8 +44,11 @@ from apiserver.responses import render
 from apiserver.responses.sliced import send_in_pieces
 from apiserver.stores import Stores
 from apiserver.webhooks.limits import BodyBudget
+from runtime.pace import Turnstile
 
 _log = logging.getLogger(__name__)
+
+_MAX_REQUEST_SLICES = 4  # per event-loop iteration; a health check needs several iterations
 
 PathHandler = Callable[[Context], Awaitable[web.StreamResponse]]
 Fallback = Callable[[Context], Awaitable[web.StreamResponse | None]]
@@ -98,6 +101,7 @@ class ApiServer:
         self.fallback: Fallback | None = None
         self.unknown_resource: Fallback | None = None  # for resources that a served version lacks
         self._paths = _Paths()
+        self._turnstile = Turnstile(_MAX_REQUEST_SLICES)
 
     # --- registration ---
 
@@ -164,6 +168,9 @@ class ApiServer:
         # Authorize first, so that unauthorized requests use no in-flight slot.
         if ctx.info.path not in self.always_allow:
             await self._authorize(ctx.user, _with_selected_name(ctx.info, ctx.query))
+            # A shared access review releases all its requests together, so pacing must follow it. All agents
+            # are one user: their reports delay neither their watches nor the requests of other users.
+            await self._turnstile.enter((ctx.user.name, ctx.info.verb))
         with self.in_flight.slot(ctx.user, ctx.info):
             return await self._answer_admitted(ctx)
 

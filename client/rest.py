@@ -24,6 +24,9 @@ MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_MERGE_PATCH = "application/strategic-merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
 
+# Seconds that an unused connection stays open: more than the period of an agent's statistics reports at 5,000
+# Nodes, and less than kube-apiserver's idle timeout of 90.
+KEEP_ALIVE = 80.0
 CONNECT_TIMEOUT = 10.0  # seconds
 REQUEST_TIMEOUT = 30.0
 READ_BUFFER = 1 << 18
@@ -83,7 +86,7 @@ class RestClient:
             connector = aiohttp.TCPConnector(
                 ssl=self.endpoint.tls if self.endpoint.tls is not None else False,
                 limit=0,  # a watch holds a connection for hours: a limit would starve the rest
-                keepalive_timeout=60,
+                keepalive_timeout=KEEP_ALIVE,
                 ttl_dns_cache=10,
                 socket_factory=_socket,
             )

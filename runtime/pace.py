@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import heapq
 import time
-from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections import OrderedDict, deque
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator
 from itertools import islice
 from typing import TypeVar
 
@@ -19,8 +19,9 @@ Row = TypeVar("Row", bound=tuple[object, ...])
 SLICE_SECONDS = 0.005
 SORTED_AT_ONCE = 2048
 WAKE_AT_ONCE = 128
-BEGIN_AT_ONCE = 2
+BEGIN_AT_ONCE = 8  # tasks that a Turnstile wakes for each slice
 MAX_SLICES_AT_ONCE = 20
+MAX_INITIAL_SLICES = 8
 URGENT_SHARE = 2 / 3  # below 1, or two urgent jobs would keep lengthening each other's turns
 
 
@@ -101,18 +102,89 @@ async def in_order(keys: Iterable[Key]) -> list[Key]:
     return ordered
 
 
+class Turnstile:
+    """Shares a time slice of each loop iteration among any number of tasks; the others wait in queues.
+
+    The queues take turns. On a busy loop the slice grows, up to ``max_slices`` times its length.
+    """
+
+    def __init__(self, max_slices: int) -> None:
+        self._max_slices = max_slices
+        self._queues = OrderedDict[Hashable, OrderedDict[asyncio.Event, None]]()
+        self._slices = 1
+        self._until: float | None = None  # None: the slice starts at the next due()
+        self._scheduled = False
+
+    def due(self) -> bool:
+        """Return whether this iteration's slice has ended."""
+        now = time.monotonic()
+        if self._until is None:
+            self._until = now + SLICE_SECONDS * self._slices
+            self._schedule()
+        return now >= self._until
+
+    async def enter(self, queue: Hashable = None) -> None:
+        """Return at once if no task waits and time is left. Otherwise wait at the end of the queue."""
+        if self._queues or self.due():
+            await self.wait(queue)
+
+    async def wait(self, queue: Hashable, *, first: bool = False) -> None:
+        """Wait for a later slice. With ``first``, this queue has the next turn."""
+        event, waiting = asyncio.Event(), self._queues.setdefault(queue, OrderedDict())
+        waiting[event] = None
+        if first:
+            self._queues.move_to_end(queue, last=False)
+        self._schedule()
+        try:
+            while True:
+                await event.wait()
+                event.clear()
+                is_first = self._until is None
+                if not self.due() or is_first:
+                    return
+        finally:
+            del waiting[event]
+            if waiting:
+                self._queues.move_to_end(queue)
+            else:
+                del self._queues[queue]
+
+    def _schedule(self) -> None:
+        if not self._scheduled:
+            self._scheduled = True
+            asyncio.get_running_loop().call_soon(self._turn)
+
+    def _turn(self) -> None:
+        self._scheduled, self._until = False, None
+        if not self._queues:
+            self._slices = 1
+            return
+        # The loop runs callbacks in order, so the slice begins right before the woken tasks run.
+        asyncio.get_running_loop().call_soon(self._begin_slice, time.monotonic())
+        count = BEGIN_AT_ONCE * self._slices
+        queues = list(islice(self._queues.values(), count))
+        for waiting in queues:
+            for event in islice(waiting, count // len(queues)):
+                event.set()
+        self._schedule()
+
+    def _begin_slice(self, waiting_since: float) -> None:
+        self._slices = min(_urgent_slices(time.monotonic() - waiting_since), self._max_slices)
+        self._until = None
+
+
 class WatchScheduler:
     """Shares the event loop among the watch streams of a process.
 
     One change, or a mass reconnect, can wake a thousand coroutines and stall all other work. So only a few
-    run per loop iteration, sharing one time slice. Changes have priority over initial states. A started
-    initial state finishes before the next begins, to save memory. On a busy loop, a backlog of changes gets
-    several slices per iteration.
+    run per loop iteration. Changes share one time slice and initial states another, so that neither starves
+    the other. A started initial state finishes before the next begins, to save memory. On a busy loop, both
+    slices grow.
     """
 
     def __init__(self) -> None:
         self._live: deque[Callable[[], None]] = deque()
-        self._initial: deque[Callable[[], None]] = deque()
+        self._initial = Turnstile(MAX_INITIAL_SLICES)
         self._scheduled = False
         self._until: float | None = None  # None: the slice starts at the next due()
 
@@ -124,13 +196,12 @@ class WatchScheduler:
 
     async def begin(self) -> None:
         """Wait until this stream may start sending its initial state."""
-        event = asyncio.Event()
-        self._initial.append(event.set)
-        self._schedule()
-        await event.wait()
+        await self._initial.enter("new")
 
-    def due(self) -> bool:
-        """Whether the current time slice has ended."""
+    def due(self, initial: bool = False) -> bool:
+        """Return whether the current time slice for changes, or for initial states, has ended."""
+        if initial:
+            return self._initial.due()
         now = time.monotonic()
         if self._until is None:
             self._until = now + SLICE_SECONDS
@@ -138,11 +209,11 @@ class WatchScheduler:
 
     async def yield_to_loop(self, initial: bool) -> None:
         """Wait for this stream's next time slice."""
-        event = asyncio.Event()
         if initial:
-            self._initial.appendleft(event.set)
-        else:
-            self._live.append(event.set)
+            await self._initial.wait("started", first=True)
+            return
+        event = asyncio.Event()
+        self._live.append(event.set)
         self._schedule()
         await event.wait()
 
@@ -162,15 +233,14 @@ class WatchScheduler:
         try:
             for _ in range(_urgent_slices(waited)):
                 self._until = None
-                self._run_callbacks(self._live, WAKE_AT_ONCE)
-            self._run_callbacks(self._initial, BEGIN_AT_ONCE)
+                self._run_callbacks()
         finally:  # one failing callback must not stop all streams
-            self._scheduled = bool(self._live or self._initial)
+            self._scheduled = bool(self._live)
             if self._scheduled:
-                loop.call_soon(self._turn, loop, bool(self._live))
+                loop.call_soon(self._turn, loop, True)
 
-    def _run_callbacks(self, waiting: deque[Callable[[], None]], at_once: int) -> None:
-        for _ in range(min(at_once, len(waiting))):
-            waiting.popleft()()
+    def _run_callbacks(self) -> None:
+        for _ in range(min(WAKE_AT_ONCE, len(self._live))):
+            self._live.popleft()()
             if self.due():
                 break

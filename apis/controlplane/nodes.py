@@ -4,13 +4,17 @@ A ``NodeSummaries`` object has metadata and ``nodes``, a JSON list of partial No
 (`apis.kubernetes.nodes`). A ``NodeSummariesPatch`` has the added and changed ``nodes``, and the ``deleted``
 ones. In protobuf, these are the fields 1, 2 and 3, and each list is compressed with zlib: every agent
 receives every Node, and Nodes have most of their labels in common.
+
+Both have a ``digest`` (field 4) of all summaries. An agent that passes the current one when it opens a watch
+gets an empty patch instead of all Nodes, from any replica.
 """
 
 from __future__ import annotations
 
+import hashlib
 import zlib
-from collections.abc import Generator, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 import msgspec
@@ -24,6 +28,7 @@ PATCH_KIND = "NodeSummariesPatch"
 NAME = "cluster"
 PARAMETER = "nodeSummaries"  # of /agentwatch
 FORMAT = "1"  # the parameter's value; a controller sends no summaries for a format that it does not know
+DIGEST_PARAMETER = "nodeDigest"
 MAX_BYTES = 48 << 20  # of an uncompressed list; an agent refuses events of over 64 MiB
 
 _decode_list = msgspec.json.Decoder(list[msgspec.Raw]).decode
@@ -33,6 +38,7 @@ _decode_list = msgspec.json.Decoder(list[msgspec.Raw]).decode
 class _Body:
     summaries: Sequence[bytes]
     deleted: Sequence[bytes] = ()
+    digest: str = field(default="", kw_only=True)
 
     def encode(self, media: Media, view: str | None, version: str) -> bytes:
         steps = self.encode_in_steps(media, view, version)
@@ -46,10 +52,12 @@ class _Body:
         metadata = {"name": NAME, "resourceVersion": version}
         if media is Media.JSON:
             nodes, deleted = (list(map(msgspec.Raw, each)) for each in (self.summaries, self.deleted))
-            return msgspec.json.encode({"metadata": metadata, "nodes": nodes, "deleted": deleted})
+            document = {"metadata": metadata, "nodes": nodes, "deleted": deleted, "digest": self.digest}
+            return msgspec.json.encode(document)
         body = envelope.field(1, meta.encode_object_meta(metadata))
         body += envelope.field(2, (yield from _compress(self.summaries)))
-        return body + envelope.field(3, (yield from _compress(self.deleted)))
+        body += envelope.field(3, (yield from _compress(self.deleted)))
+        return body + envelope.field(4, self.digest.encode())
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -81,6 +89,17 @@ class NodeSummariesPatch(_Body):
     @property
     def size(self) -> int:
         return sum(map(len, (*self.summaries, *self.deleted)))
+
+
+def compute_digest(summaries: Iterable[bytes]) -> str:
+    """Return a digest that does not depend on the order of the summaries."""
+    return hashlib.sha256(b"\n".join(sorted(summaries))).hexdigest()
+
+
+def decode_digest(message: bytes) -> str:
+    """Return the ``digest`` of a protobuf message, or "" if it has no usable one. Raises EnvelopeError."""
+    value = dict(envelope.fields(message)).get(4)
+    return value.decode() if isinstance(value, bytes) and value.isalnum() and len(value) <= 128 else ""
 
 
 def decode(message: bytes) -> Iterator[list[msgspec.Raw]]:

@@ -54,7 +54,7 @@ class EncodingRunner:
             except StopIteration as end:
                 made: bytes = end.value
                 return made
-            if self._turns.due():
+            if self._turns.due(initial):
                 await self._turns.yield_to_loop(initial)
 
 

@@ -34,6 +34,7 @@ from apiserver.watch.watcher import ADDED, BOOKMARK, DELETED, MARKER, MODIFIED, 
 
 _encode = msgspec.json.Encoder().encode
 _EVENT_TYPES = {event: watch_event_type(event) for event in (ADDED, MODIFIED, DELETED, BOOKMARK, MARKER)}
+_MARKER_TYPE = type_meta("meta.k8s.io/v1", "PartialObjectMetadata")
 LONG_TEXT = 64 * 1024
 
 _ChangeKey = tuple[str, str, str, str | None, bool]
@@ -213,11 +214,12 @@ class BodyEncoder:
         return self._frame(BOOKMARK, info, info.kind, _bookmark(info, self._media, version, annotated))
 
     def marker(self, marker: Marker) -> bytes:
+        if self._protobuf:  # encoded directly, because each agent that connects gets one for every Pod
+            names = field(1, marker.name.encode()) + field(3, marker.namespace.encode())
+            message = field(1, names + field(5, marker.uid.encode()))
+            return watch_frame_typed(_EVENT_TYPES[MARKER], _MARKER_TYPE, message)
         metadata = {"name": marker.name, "namespace": marker.namespace, "uid": marker.uid}
         document = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata}
-        if self._protobuf:
-            message = meta.encode_kind("PartialObjectMetadata", document)
-            return watch_frame(MARKER, wrap("meta.k8s.io/v1", "PartialObjectMetadata", message))
         return watch_line(MARKER, _encode(document))
 
     def error(self, status: Object) -> bytes:

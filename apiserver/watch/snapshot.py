@@ -31,6 +31,9 @@ class Snapshot:
             for stored in objects:
                 yield (name, stored) if wants is None or wants(stored.record) else None
 
+    def omit(self, store: str) -> None:
+        self._parts = [part for part in self._parts if part[0] != store]
+
     def release(self) -> None:
         """Drop the objects once sent; otherwise a watch would keep old versions alive for hours."""
         self._parts = ()

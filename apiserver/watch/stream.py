@@ -82,7 +82,7 @@ class Sender:
                 frame = b"" if step is None else initial(*step)
                 if isinstance(frame, Long):
                     frame = await self._makers.text(frame, True)
-                if self._size + len(frame) < JOIN_BYTES and not due():  # fast path: no await
+                if self._size + len(frame) < JOIN_BYTES and not due(True):  # fast path: no await
                     self._buffer.append(frame)
                     self._size += len(frame)
                 else:
@@ -122,14 +122,14 @@ class Sender:
             self._size += len(frame)
             if self._size >= JOIN_BYTES:
                 await self._flush()
-        if self._turns.due():
+        if self._turns.due(initial):
             await self._turns.yield_to_loop(initial)
 
     async def _write_long(self, frame: bytes, initial: bool) -> None:
         """Write a long frame in pieces, because TLS encrypts and buffers each write whole."""
         for start in range(0, len(frame), PIECE_BYTES):
             await self._write(frame[start : start + PIECE_BYTES])
-            if self._turns.due():
+            if self._turns.due(initial):
                 await self._turns.yield_to_loop(initial)
 
     async def _flush(self) -> None:

@@ -69,3 +69,55 @@ async def test_urgent_job_blocks_the_loop_for_a_limited_time(clock, job, other_w
 
 async def test_urgent_jobs_do_not_keep_lengthening_each_others_turns(clock):
     assert max(await time_per_iteration(clock, [send, compute], other_work=0.01)) < 0.04
+
+
+async def test_initial_states_keep_a_share_beside_an_endless_backlog_of_changes(clock):
+    scheduler, iterations = pace.WatchScheduler(), 0
+
+    def change():
+        clock.step()
+        scheduler.wake(change if not synchronized.done() else clock.step)
+
+    async def connect():
+        await scheduler.begin()
+        for _ in range(50):
+            clock.step()
+            if scheduler.due(initial=True):
+                await scheduler.yield_to_loop(initial=True)
+
+    synchronized = asyncio.gather(*(connect() for _ in range(200)))
+    scheduler.wake(change)
+    while not synchronized.done():
+        await asyncio.sleep(0)
+        clock.now += 0.02
+        iterations += 1
+    assert iterations <= 200 * 50 * STEP_SECONDS / pace.SLICE_SECONDS
+
+
+async def pass_through(turnstile, clock, queue, number, passed):
+    await turnstile.enter(queue)
+    clock.now += 0.002
+    passed.append((queue, number))
+
+
+@pytest.mark.parametrize(("other_work", "longest"), [(0, 0.006), (0.02, 0.012), (10, 0.022)])
+async def test_turnstile_spreads_a_burst_over_iterations_and_keeps_its_order(clock, other_work, longest):
+    turnstile, passed = pace.Turnstile(max_slices=4), []
+
+    async def burst(clock):
+        await asyncio.gather(*(pass_through(turnstile, clock, "agents", each, passed) for each in range(500)))
+
+    assert max(await time_per_iteration(clock, [burst], other_work)) <= longest + 1e-9
+    assert passed == [("agents", each) for each in range(500)]
+
+
+async def test_a_long_queue_does_not_delay_another_and_cancelled_tasks_leave(clock):
+    turnstile, passed = pace.Turnstile(max_slices=4), []
+    burst = [asyncio.create_task(pass_through(turnstile, clock, "agents", n, passed)) for n in range(500)]
+    await asyncio.sleep(0)
+    await pass_through(turnstile, clock, "user", 0, passed)
+    assert len(passed) < 12
+    for task in burst[:-1]:
+        task.cancel()
+    await asyncio.gather(*burst, return_exceptions=True)
+    assert passed[-1] == ("agents", 499)

@@ -39,6 +39,7 @@ class NodeSource:
         self._sent = False  # whether the controller's latest stream includes Nodes
         self._watching = False
         self._deadline: float | None = None  # when to start watching; None while the controller sends Nodes
+        self.digest = ""  # of the received Nodes; empty if the handler may have others
 
     # Called by the watch on the controller.
 
@@ -49,9 +50,11 @@ class NodeSource:
             return
         if update.complete:
             self._updates.clear()
-            self._watching, self._deadline = False, None
+            self._watching = False
+        self.resumed()  # a new stream starts with a patch if the digest was current
+        if update.complete or self.digest:
+            self.digest = update.digest
         self._updates.append(update)
-        self._changed.set()
 
     def resumed(self) -> None:
         """Continue with a resumed stream. Raises Expired if its patches cannot be used."""
@@ -75,7 +78,11 @@ class NodeSource:
         while True:
             self._changed.clear()
             if self._updates:
-                await self._deliver(self._updates.pop(0))
+                try:
+                    await self._deliver(self._updates.pop(0))
+                except Exception:
+                    self.digest = ""
+                    raise
             elif self._deadline is not None and loop_time() >= self._deadline:
                 await self._watch()
             else:
@@ -94,7 +101,7 @@ class NodeSource:
     async def _watch(self) -> None:
         """Watch Nodes at kube-apiserver until the controller sends a full list."""
         logger.info("Watching Nodes at the Kubernetes API, because no controller sends them")
-        self._watching = True
+        self._watching, self.digest = True, ""
         async with asyncio.TaskGroup() as tasks:
             watch = tasks.create_task(Reflector(self._kube, NODES.path(), self._handler).run())
             while self._watching:

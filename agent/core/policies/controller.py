@@ -245,6 +245,7 @@ class PolicyController:
         # A replica sends an older position only after etcd was restored from a backup.
         self.watcher.min_pod_version = min(known, checkpoint.position.version)
         self._checkpoint = checkpoint
+        self.reporter.postpone(checkpoint.postpone_reports)
         self.channel.note_received(checkpoint)
         self._loop.trigger()
 

@@ -4,7 +4,8 @@ Upstream's controller and this project's early releases accept no batches. They 
 per policy, a few concurrently.
 
 Rejected reports are retried with backoff (5 s to 300 s, as upstream), and those that an outage prevented
-every few seconds. After a new snapshot, all policies are reported again.
+every few seconds. After a new snapshot, all policies are reported again. While many agents connect, the
+controller has them postpone their reports.
 """
 
 from __future__ import annotations
@@ -18,13 +19,14 @@ from typing import Protocol
 from agent.core.policies.reconcile import Realization
 from agent.core.policies.wire import API_VERSION
 from apis import envelope
-from apis.controlplane import reports
+from apis.controlplane import holds, reports
 from apis.controlplane import v1beta2_pb2 as pb
 from client.errors import ApiError, ConnectionFailed
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.clustersize import max_reconnect_delay, period_factor
 from runtime.health import Severity
+from runtime.loopclock import loop_time
 from runtime.workqueue import ReconcileLoop
 
 AT_ONCE = 500  # policies in a request
@@ -72,6 +74,7 @@ class Reporter:
         self._pending: dict[str, Realization] = {}
         self._sent: dict[str, Realization] = {}  # to the controller in use
         self._together = True  # whether the current controller accepts batches
+        self._postponed_until = 0.0
         self._loop = ReconcileLoop(
             "policies-report",
             self._report,
@@ -106,6 +109,15 @@ class Reporter:
         self._together = True
         self._loop.trigger_now()  # skip the backoff: this may be another controller
 
+    def postpone(self, seconds: float) -> None:
+        """Send no reports for this long, at the controller's request."""
+        if seconds > 0:
+            self._postponed_until = loop_time() + min(seconds, holds.MAX_POSTPONEMENT)
+
+    @property
+    def is_postponed(self) -> bool:
+        return self._postponed_until > 0 and loop_time() < self._postponed_until
+
     async def run(self) -> None:
         await self._loop.run()
 
@@ -121,6 +133,8 @@ class Reporter:
         """Send all pending status reports. Stop at the first failure, leaving the rest pending."""
         if not self._pending:
             return
+        if self.is_postponed:
+            await asyncio.sleep(self._postponed_until - loop_time())
         if delay := longest_delay(self._cluster_size()):
             await asyncio.sleep(random.uniform(0, delay))
         sink = await self._connect()

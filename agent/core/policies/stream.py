@@ -80,6 +80,7 @@ class NodeUpdate(msgspec.Struct, frozen=True):
     nodes: Sequence[msgspec.Raw] | None = None
     deleted: Sequence[msgspec.Raw] = ()
     complete: bool = False
+    digest: str = ""  # of all Nodes after this update
 
 
 Item = Put | Patched | Deleted | Marker | Snapshot | Checkpoint
@@ -219,7 +220,7 @@ def _node_update(event: str, body: envelope.Enveloped) -> NodeUpdate:
     if event == "DELETED":
         return NodeUpdate()
     changed, deleted = nodes.decode(body.raw)
-    return NodeUpdate(changed, deleted, complete=body.kind == nodes.KIND)
+    return NodeUpdate(changed, deleted, body.kind == nodes.KIND, nodes.decode_digest(body.raw))
 
 
 def _error(body: bytes) -> StreamError:

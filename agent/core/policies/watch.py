@@ -58,6 +58,8 @@ class Source(Protocol):
 class NodeReceiver(Protocol):
     """Receives the Nodes on the stream. Implemented by ``NodeSource``."""
 
+    digest: str  # of the summaries that it has, or empty
+
     def receive(self, update: NodeUpdate) -> None: ...
 
     def resumed(self) -> None: ...
@@ -167,6 +169,8 @@ class Watcher:
             query["resourceVersion"] = stream.version
         if self.nodes is not None:
             query[nodes.PARAMETER] = nodes.FORMAT
+            if stream.version is None and self.nodes.digest:
+                query[nodes.DIGEST_PARAMETER] = self.nodes.digest
         several, factor = self._several(), period_factor(self._cluster_size())
         query["beats"] = "1"
         if (beat_factor := factor if several else factor * SOLE_BEAT_FACTOR) > 1:

@@ -113,7 +113,8 @@ class PolicyStatistics(Feature):
         self._reporter.note(self._totals.rules, changed)
         await self._retired.release(read_at)
         self._round += 1
-        if policies.connected and self._round % period_factor(self.agent.nodes.cluster_size()) == 0:
+        is_due = self._round % period_factor(self.agent.nodes.cluster_size()) == 0
+        if is_due and policies.connected and not policies.reporter.is_postponed:
             await self._reporter.report(self._totals.rules, ())
 
     def _staged_counters(self) -> Iterator[tuple[int, PolicyRule]]:

@@ -14,6 +14,7 @@ from apis.controlplane.holds import (
     Checkpoint,
     Position,
     longest_wait,
+    report_postponement,
     routine_interval,
     version_of,
 )
@@ -79,13 +80,22 @@ class Checkpoints:
         watches.applications[_RELEASE] = lambda key, _: self.pods.release_disconnected(key[1])
         progress.acknowledged.listeners.append(self._release_if_disconnected)
 
-    def of(self, node: str, since: int = 0) -> bytes:
-        """Return the encoded checkpoint for a Node's stream, which may resume from the version ``since``."""
+    def first(self, node: str, since: int) -> bytes:
+        """Return the encoded first checkpoint of a Node's stream, which may resume from a version."""
+        absent = len(self.pods.addresses.cidrs) - len(self.progress.acknowledged.values)
+        reassigned = self._reassigned.since(since) if since else self.current.reassigned
+        postponement = report_postponement(absent)
+        return replace(self._personal(node), reassigned=reassigned, postpone_reports=postponement).frame()
+
+    def _personal(self, node: str) -> Checkpoint:
+        ended = tuple(each.pod for each in self.pods.lingering.get(node, {}).values())
+        return replace(self.current, ended=ended, urgent=node in self._awaited)
+
+    def of(self, node: str) -> bytes:
+        """Return the encoded current checkpoint of a Node."""
+        if self.pods.lingering.get(node):
+            return self._personal(node).frame()
         urgent = node in self._awaited
-        if (lingering := self.pods.lingering.get(node, {})) or since:
-            ended = tuple(each.pod for each in lingering.values())
-            reassigned = self._reassigned.since(since) if since else self.current.reassigned
-            return replace(self.current, ended=ended, urgent=urgent, reassigned=reassigned).frame()
         if urgent not in self._frames:
             self._frames[urgent] = replace(self.current, urgent=urgent).frame()
         return self._frames[urgent]

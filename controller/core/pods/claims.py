@@ -72,7 +72,7 @@ class Claims:
 
     def _fresh(self, query: AddressQuery) -> Generator[None, None, tuple[str, ...]]:
         stale, owners = self._checkpoints.stale, self._checkpoints.pods.addresses.owners
-        if self._checkpoints.current.position.version < query.version or stale.unknown_nodes():
+        if self._checkpoints.current.position.version < query.version or stale.has_unknown_nodes():
             return ()
         found = []
         for ip in query.ips:

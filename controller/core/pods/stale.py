@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
@@ -27,6 +28,7 @@ class StaleAddresses:
         self._progress = progress
         self._removals: dict[bytes, dict[str, Removal]] = {}  # by address and group
         self._unknown = Removal(0, frozenset())  # stands for all removals that this replica has not seen
+        self._witness: frozenset[str] = frozenset()  # one of its Nodes
 
     def add(self, address: bytes, group: str, removal: Removal) -> None:
         groups = self._removals.setdefault(address, {})
@@ -40,6 +42,12 @@ class StaleAddresses:
 
     def clear(self) -> None:
         self._removals, self._unknown = {}, Removal(0, frozenset())
+
+    def has_unknown_nodes(self) -> bool:
+        """Return whether `unknown_nodes` has any. While one Node stays behind, no other is looked at."""
+        if not self._behind(Removal(self._unknown.version, self._witness & self._unknown.nodes)):
+            self._witness = frozenset(islice(self.unknown_nodes(), 1))
+        return bool(self._witness)
 
     def unknown_nodes(self) -> frozenset[str]:
         """Return the Nodes on which any address may be stale."""
@@ -65,12 +73,12 @@ class StaleAddresses:
         slowest_first = sorted(behind, key=behind.__getitem__)
 
         def is_pending(removal: Removal) -> bool:
-            for node in slowest_first:
-                if behind[node] >= removal.version:
-                    break
-                if node in removal.nodes:
-                    return True
-            return removal.home in stuck
+            if removal.home in stuck:
+                return True
+            late = bisect_left(slowest_first, removal.version, key=behind.__getitem__)
+            if late < len(removal.nodes):
+                return not removal.nodes.isdisjoint(islice(slowest_first, late))
+            return any(node in behind and behind[node] < removal.version for node in removal.nodes)
 
         async for address in paced(list(self._removals)):
             if not any(map(is_pending, self._removals.get(address, {}).values())):

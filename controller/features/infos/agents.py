@@ -4,7 +4,8 @@ Writes are sequential and retried on failure. After the initial Node list, the o
 deleted while no controller ran are removed too (Antrea v2.7, "AntreaAgentInfo").
 
 The objects can be deleted at any time, for example with their CRD. A watch would deliver every agent's
-heartbeats, so the controller only counts them periodically, and lists them if the count is wrong.
+heartbeats, so the controller only counts them periodically, and lists them if the count is wrong or
+the API server does not report it.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ class AgentInfos:
                 await self._settle(next(iter(self._due)))
             if loop_time() >= self._next_count:
                 if await self._count() != len(self._nodes):
-                    self._surveyed = False
+                    await self._survey()
                     return 0
                 self._next_count = loop_time() + RECOUNT
         except ApiError as error:
@@ -77,9 +78,13 @@ class AgentInfos:
             raise
         return self._next_count - loop_time()
 
-    async def _count(self) -> int:
+    async def _count(self) -> int | None:
+        """Return the number of objects, or None if the list omits its optional ``remainingItemCount``."""
         page = json.loads(await self._client.get(AGENT_INFOS.path(), {"limit": 1}))
-        return len(page.get("items") or ()) + int(page["metadata"].get("remainingItemCount") or 0)
+        remaining = page["metadata"].get("remainingItemCount")
+        if remaining is None and page["metadata"].get("continue"):
+            return None
+        return len(page.get("items") or ()) + int(remaining or 0)
 
     async def _survey(self) -> None:
         """Queue the Nodes without an AntreaAgentInfo, and the AntreaAgentInfos without a Node."""

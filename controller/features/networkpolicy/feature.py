@@ -46,7 +46,8 @@ class NetworkPolicy(Feature, PolicyProvider):
             policies.AGENT_STORES,
             controller.markers.known,
             optional={(nodes.PARAMETER, nodes.FORMAT): NODE_SUMMARIES},
-            checkpoint=controller.checkpoints.of,
+            checkpoint=controller.checkpoints.first,
+            confirmations={NODE_SUMMARIES.store: self._nodes.confirmation},
         )
         self._channels = AgentChannels(controller, self._agents)
 

@@ -7,10 +7,20 @@ controller cannot keep the object current, it deletes it, and the agents watch N
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 
-from apis.controlplane.nodes import KIND, MAX_BYTES, NodeSummaries, NodeSummariesPatch
+from apis import envelope
+from apis.controlplane.nodes import (
+    DIGEST_PARAMETER,
+    KIND,
+    MAX_BYTES,
+    PATCH_KIND,
+    NodeSummaries,
+    NodeSummariesPatch,
+    compute_digest,
+)
 from apis.kubernetes.nodes import Node
-from apis.record import Change
+from apis.record import Change, Media
 from apiserver.resources import ResourceInfo
 from apiserver.stores import Stores
 from client.resources import NODES
@@ -37,12 +47,20 @@ class NodePublisher:
         self._stores = stores
         self._record: NodeSummaries | None = None
         self._published: dict[str, bytes] = {}
+        self._unchanged = b""  # an empty patch with the current digest
         self._problem = ""
         self._loop = ReconcileLoop("node-summaries", self._reconcile, resync=2)  # to notice a failed watch
         self.table.input.on_change(self._loop.trigger)
 
     async def run(self) -> None:
         await self._loop.run()
+
+    def confirmation(self, node: str, query: Mapping[str, str]) -> bytes | None:
+        """Return the protobuf frame that replaces all summaries for an agent that has them, or None."""
+        record = self._record
+        if record is None or node not in record.span or query.get(DIGEST_PARAMETER) != record.digest:
+            return None
+        return self._unchanged
 
     async def _reconcile(self) -> None:
         if not self.table.listed:
@@ -57,19 +75,24 @@ class NodePublisher:
         if problem:
             self._withdraw()
         elif nodes != self._published:
-            self._publish(nodes)
+            self._publish(nodes, await asyncio.to_thread(compute_digest, nodes.values()))
             await asyncio.sleep(PAUSE_PER_NODE * len(nodes))
 
-    def _publish(self, nodes: dict[str, bytes]) -> None:
+    def _publish(self, nodes: dict[str, bytes], digest: str) -> None:
         old, before = self._record, self._published
         patch = NodeSummariesPatch(
             [summary for name, summary in nodes.items() if before.get(name) != summary],
             [summary for name, summary in before.items() if name not in nodes],
+            digest=digest,
         )
         span = frozenset(nodes).union(before)  # the agent of a deleted Node must hear of that too
         if old is not None and old.span == span:
             span = old.span  # the versions in the history share it
-        self._record, self._published = NodeSummaries(tuple(nodes.values()), span=span), nodes
+        self._record, self._published = NodeSummaries(tuple(nodes.values()), span=span, digest=digest), nodes
+        empty = NodeSummariesPatch((), digest=digest).encode(Media.PROTOBUF, None, "")
+        self._unchanged = envelope.watch_frame(
+            "MODIFIED", envelope.wrap(NODE_SUMMARIES.api_version, PATCH_KIND, empty)
+        )
         self._stores.publish([Change(NODE_SUMMARIES.store, old, self._record, patch)])
 
     def _withdraw(self) -> None:

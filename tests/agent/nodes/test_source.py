@@ -63,11 +63,18 @@ class Link(RestClient):
         self._limit.reschedule(0)
 
 
+class RecordingSource(NodeSource):
+    def receive(self, update):
+        self.received.append((update.complete, len(update.nodes or ())))
+        super().receive(update)
+
+
 class Agent:
     def __init__(self, plane):
         self.plane = plane
         self.kube, self.controller = Link(plane.kube.endpoint), Link(plane.direct.endpoint)
         self.nodes = NodeController(NODE1, None, None, None)
+        self.received = []  # for each update from the controller: whether it is complete, and its Nodes
 
     @asynccontextmanager
     async def running(self):
@@ -75,7 +82,8 @@ class Agent:
             return self.controller
 
         watcher = Watcher(OWN, connect, lambda _: asyncio.sleep(0))
-        watcher.nodes = NodeSource(self.kube, self.nodes, self.nodes.cluster_size)
+        watcher.nodes = RecordingSource(self.kube, self.nodes, self.nodes.cluster_size)
+        watcher.nodes.received = self.received
         async with self.kube, self.controller, asyncio.TaskGroup() as group:
             tasks = [group.create_task(watcher.run()), group.create_task(watcher.nodes.run())]
             yield self
@@ -133,6 +141,28 @@ async def test_random_node_changes_reach_the_agent_through_either_source(plane):
                 agent.controller.error = None
         await plane.kube.delete(NODES.path(OWN))
         await agent.agrees(watches=0)
+
+
+async def test_a_restarted_controller_sends_all_nodes_only_if_they_have_changed(plane, monkeypatch):
+    monkeypatch.setattr("agent.core.nodes.source.MIN_WAIT", 3600)
+    monkeypatch.setattr("agent.core.nodes.source.STARTUP_WAIT", 3600)
+    async with Agent(plane).running() as agent:
+        await agent.agrees(watches=0)
+        for number, changes in ((3, False), (4, True)):
+            await plane.create(node(f"before-{number}", number))  # the digest follows patches
+            await agent.agrees(watches=0)
+            agent.controller.cut(ConnectionFailed("unreachable"))
+            await plane.kill("controller")
+            if changes:
+                await plane.kube.delete(NODES.path("peer"))
+            await plane.start_controller()
+            async with watching(plane.direct, "/agentwatch", nodeName=OWN, nodeSummaries="1") as events:
+                await events.until(lambda _, body: body["kind"] == "NodeSummaries")
+            agent.received.clear()
+            agent.controller.endpoint, agent.controller.error = plane.direct.endpoint, None
+            await eventually(lambda: agent.received, equals=[(True, 3) if changes else (False, 0)])
+            await agent.agrees(watches=0)
+        assert agent.kube.opened == 0
 
 
 async def test_the_stream_carries_only_relevant_changes_and_only_to_nodes_that_ask(plane):

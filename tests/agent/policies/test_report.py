@@ -80,3 +80,22 @@ async def test_report_is_retried_every_3_seconds_during_outage(monkeypatch) -> N
             await attempts.get()
     running.cancel()
     assert reporter.reported == 0
+
+
+@pytest.mark.parametrize(("requested", "delay"), [(0, GATHER), (20, 20), (10**9, 60)])
+async def test_controller_can_postpone_reports_by_up_to_a_minute(requested, delay) -> None:
+    connected = asyncio.Event()
+
+    async def connect() -> None:
+        connected.set()
+        await asyncio.Event().wait()
+
+    reporter = Reporter("n", connect, lambda _: True)
+    running = asyncio.create_task(reporter.run())
+    reporter.postpone(requested)
+    reporter.postpone(0)  # as in every later checkpoint
+    assert reporter.is_postponed == bool(requested)
+    reporter.put([Realization("p", 1, "")])
+    await connected.wait()
+    running.cancel()
+    assert (loop_time(), reporter.is_postponed) == (pytest.approx(delay), False)

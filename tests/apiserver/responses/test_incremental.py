@@ -97,7 +97,7 @@ async def test_a_text_is_made_once_and_anew_when_its_maker_leaves() -> None:
         return made["key"]
 
     turns = WatchScheduler()
-    turns.due = lambda: True  # type: ignore[method-assign]
+    turns.due = lambda initial: True  # type: ignore[method-assign]
     makers = EncodingRunner(turns)
 
     def wanted() -> asyncio.Task[bytes]:

@@ -160,6 +160,8 @@ async def test_an_initial_state_is_finished_before_the_next_begins_and_changes_g
         await turns.begin()
         for part in range(3):
             order.append(f"{name}{part}")
+            while not turns.due(initial=True):
+                pass
             await turns.yield_to_loop(initial=True)
 
     async def changed() -> None:

@@ -58,7 +58,9 @@ type agent struct {
 	client    *http.Client
 	replica   atomic.Int64
 	synced    atomic.Bool
-	supported atomic.Bool // the current watch has checkpoints
+	postponed atomic.Int64 // Unix nanoseconds until which it sends no reports
+	digest    string       // of the Node summaries that it has
+	supported atomic.Bool  // the current watch has checkpoints
 	changed   signal
 	channel   *channel
 
@@ -88,7 +90,7 @@ func startAgents(command Command) (Answer, error) {
 			DialContext:         (&net.Dialer{LocalAddr: source, Timeout: 10 * time.Second}).DialContext,
 			TLSClientConfig:     &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}},
 			TLSHandshakeTimeout: 10 * time.Second,
-			IdleConnTimeout:     time.Minute,
+			IdleConnTimeout:     80 * time.Second,
 		}}
 		a.replica.Store(int64(number))
 		running.agents = append(running.agents, a)
@@ -221,6 +223,9 @@ func (a *agent) read(ctx context.Context, received func(frame []byte)) {
 	if a.Acknowledge {
 		path += a.channel.query()
 	}
+	if a.digest != "" {
+		path += "&nodeDigest=" + a.digest
+	}
 	a.supported.Store(false)
 	body, err := a.request(ctx, "GET", path, "application/vnd.kubernetes.protobuf", "")
 	if err != nil {
@@ -262,7 +267,11 @@ func (a *agent) awaitReport() {
 // apply records a WatchEvent, and returns whether there is a new status to report.
 func (a *agent) apply(frame []byte) bool {
 	envelope := bytes.TrimPrefix(field(field(frame, 2), 1), []byte("k8s\x00"))
-	if kind := field(field(envelope, 1), 2); string(kind) != "NetworkPolicy" {
+	kind := string(field(field(envelope, 1), 2))
+	if strings.HasPrefix(kind, "NodeSummaries") {
+		a.digest = string(field(field(envelope, 2), 4))
+	}
+	if kind != "NetworkPolicy" {
 		return false
 	}
 	metadata := field(field(envelope, 2), 1)
@@ -300,8 +309,13 @@ func field(message []byte, wanted protowire.Number) []byte {
 	}
 }
 
+// postponement returns the seconds for which the controller wants no reports.
+func (a *agent) postponement() float64 {
+	return max(0, time.Until(time.Unix(0, a.postponed.Load())).Seconds())
+}
+
 func (a *agent) reportStatus() {
-	for a.changed.wait(a.ctx) {
+	for a.changed.wait(a.ctx) && a.sleep(a.postponement()) {
 		for delay, backoff := 0.05+a.Spread*rand.Float64(), 5.0; a.sleep(delay) && !a.sendPending(); {
 			delay, backoff = jitter(backoff), min(2*backoff, 300)
 		}
@@ -339,7 +353,10 @@ func (a *agent) reportStatistics() {
 	greeted := int64(-1) // the first summary for a replica is empty
 	for delay := a.Statistics * rand.Float64(); a.sleep(delay); delay = a.Statistics {
 		replica := a.replica.Load()
-		if !a.synced.Load() || (replica != greeted && !a.post(path, fmt.Sprintf(summary, a.node, ""))) {
+		if !a.synced.Load() || a.postponement() > 0 {
+			continue
+		}
+		if replica != greeted && !a.post(path, fmt.Sprintf(summary, a.node, "")) {
 			continue
 		}
 		greeted = replica

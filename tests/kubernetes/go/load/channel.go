@@ -105,14 +105,18 @@ func (c *channel) query() string {
 // realize records a checkpoint as enforced.
 func (c *channel) realize(document []byte) {
 	checkpoint := struct {
-		Position   json.RawMessage
-		MinVersion int64
-		Ended      []struct{}
-		Urgent     bool
+		Position        json.RawMessage
+		MinVersion      int64
+		Ended           []struct{}
+		Urgent          bool
+		PostponeReports float64
 	}{Position: []byte("{}")}
 	var position struct{ Version int64 }
 	if json.Unmarshal(document, &checkpoint) != nil || json.Unmarshal(checkpoint.Position, &position) != nil {
 		panic("invalid checkpoint: " + string(document))
+	}
+	if checkpoint.PostponeReports > 0 {
+		c.postponed.Store(time.Now().Add(duration(checkpoint.PostponeReports)).UnixNano())
 	}
 	c.lock.Lock()
 	defer c.lock.Unlock()
