@@ -255,7 +255,8 @@ class AgentConfig(DaemonConfig):
     `60s`. The only controller gets at least 10 s. See
     [failure detection](docs/operations/failure-detection.md)."""
     ovs_acceleration: Defaulted[Annotated[str, spellings(*(mode.value for mode in Acceleration))]] = "none"
-    """How to speed up the userspace datapath: `none`, `segmentationOffload` or `afxdp`."""
+    """How to [speed up the userspace datapath](docs/operations/userspace-datapath.md#accelerate-it): `none`,
+    `segmentationOffload` or `afxdp`. Turning `segmentationOffload` on or off restarts Open vSwitch."""
     afxdp_max_pods: int = 4
     """With `ovsAcceleration: afxdp`, how many Pods of a Node get an AF_XDP port if they ask for one. Each
     port takes 78 MB of ovs-vswitchd's memory."""
@@ -533,8 +534,8 @@ def _checked(
         remedy = "it is not supported with nodeType externalNode; remove it"
         check(not value.protect_nftables, "protectNFTables", source, True, remedy)
     _check_encryption(value, source, gates)
+    _check_acceleration(value, source, gates)
     _check_bridging(value, source, gates)
-    _check_acceleration(value, source)
     _check_multicluster(value, source, gates)
     _check_host_network_mode(value.host_network_mode, source, gates)
     for name in value.__struct_fields__:
@@ -587,7 +588,7 @@ def _check_bridging(value: AgentConfig, source: str, gates: FeatureGates) -> Non
         check(satisfied or not value.enable_bridging_mode, "enableBridgingMode", source, True, remedy)
 
 
-def _check_acceleration(value: AgentConfig, source: str) -> None:
+def _check_acceleration(value: AgentConfig, source: str, gates: FeatureGates) -> None:
     given, modes = ("ovsAcceleration", source, value.ovs_acceleration), [mode.value for mode in Acceleration]
     check(value.ovs_acceleration in modes, *given, f"write one of {', '.join(modes)}")
     check(value.afxdp_max_pods >= 0, "afxdpMaxPods", source, value.afxdp_max_pods, "write 0 or more")
@@ -599,6 +600,8 @@ def _check_acceleration(value: AgentConfig, source: str) -> None:
         (value.node_type == "externalNode", "nodeType: externalNode"),
         (value.enable_bridging_mode, "enableBridgingMode"),
         (offload and value.disable_tx_checksum_offload, "disableTXChecksumOffload"),
+        # Open vSwitch drops large packets for ERSPAN, and gives engines unfinished checksums.
+        (offload and gates.enabled("TrafficControl"), "the feature gate TrafficControl"),
     ):
         check(not conflicts, *given, f"it does not work with {other}; change that, or write none")
 

@@ -32,8 +32,18 @@ class Offloads(enum.Enum):
         """Return the offloads of the Pods' devices. ``disabled`` is the setting disableTXChecksumOffload."""
         if node.acceleration is Acceleration.SEGMENTATION_OFFLOAD and not disabled:
             return cls.TCP
+        return cls.of_secondary(node, disabled=disabled)
+
+    @classmethod
+    def of_secondary(cls, node: NodeConfig, *, disabled: bool) -> Offloads:
+        """Return the offloads of a Pod's other veths, which do not change with ovsAcceleration."""
         # The userspace datapath does not fill in checksums that the Pod's kernel leaves to "hardware".
         return cls.NONE if disabled or node.userspace_datapath else cls.ALL
+
+    @classmethod
+    def of_gateway(cls, acceleration: Acceleration) -> Offloads:
+        """Return the offloads of the gateway on the userspace datapath."""
+        return cls.TCP if acceleration is Acceleration.SEGMENTATION_OFFLOAD else cls.NONE
 
     def apply(self, ifname: str) -> None:
         """Set the offloads of a device in the namespace of the calling thread."""
@@ -42,11 +52,6 @@ class Offloads(enum.Enum):
         elif self is Offloads.TCP:
             wanted = dict.fromkeys((*_other_segmentation(), "tx-checksum-sctp"), False)
             _request(ifname, wanted | dict.fromkeys((*_TCP_SEGMENTATION, "tx-checksum-ip-generic"), True))
-
-    @classmethod
-    def of_gateway(cls, acceleration: Acceleration) -> Offloads:
-        """Return the offloads of the gateway on the userspace datapath."""
-        return cls.TCP if acceleration is Acceleration.SEGMENTATION_OFFLOAD else cls.NONE
 
 
 def disable_checksum_offload(ifname: str) -> None:

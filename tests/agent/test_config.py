@@ -173,6 +173,21 @@ def test_what_the_proxy_is_told(tmp_path: Path) -> None:
         ("apiPort: 70000", "apiPort in"),
         ("tunnelType: wire", "tunnelType in"),
         ("ovsDatapathType: netdev\ntunnelType: stt", "has geneve, vxlan and gre"),
+        ("ovsAcceleration: dpdk", "write one of none, segmentationOffload, afxdp"),
+        ("ovsAcceleration: afxdp", "does not work with the kernel datapath"),
+        ("afxdpMaxPods: -1", "afxdpMaxPods in"),
+        *(
+            (f"ovsDatapathType: netdev\novsAcceleration: {mode}\n{other}", f"does not work with {name}")
+            for mode, other, name in (
+                ("afxdp", "nodeType: externalNode\nfeatureGates: {ExternalNode: true}", "nodeType"),
+                ("segmentationOffload", "disableTXChecksumOffload: true", "disableTXChecksumOffload"),
+                (
+                    "segmentationOffload",
+                    "featureGates: {TrafficControl: true}",
+                    "the feature gate TrafficControl",
+                ),
+            )
+        ),
         ("tlsMinVersion: TLS12", "tlsMinVersion in"),
         ("tlsCipherSuites: TLS_RSA_WITH_RC4_128_SHA", "tlsCipherSuites in"),
         ("ovsDatapathType: hardware", "ovsDatapathType in"),

@@ -32,48 +32,50 @@ logger = log.get(__name__)
 RESTART_TIMEOUT = 30.0  # seconds
 _POLL = 0.05  # seconds
 OLDEST_OVS = (3, 5, 0)  # earlier versions cannot segment the packets of their own tunnels
+OLDEST_OVS_FOR_IPV6 = (3, 5, 1)  # 3.5.0 gives UDP datagrams that leave through the gateway a wrong checksum
 
 
 class Outcome(NamedTuple):
     mode: Acceleration  # what the Node runs with
-    problem: str = ""  # why that is not the configured mode, and the remedy
+    problem: str = ""  # why that is not the configured mode; a second sentence has the remedy
 
 
-def version_problem(version: str) -> str:
+def version_problem(version: str, *, ipv6: bool) -> str:
     """Return why this version of Open vSwitch cannot run segmentation offload, or an empty string."""
     found = re.search(r"(\d+)\.(\d+)\.(\d+)", version)
-    if found is None or tuple(map(int, found.groups())) < OLDEST_OVS:
-        return (
-            "ovsAcceleration: segmentationOffload needs Open vSwitch 3.5 or newer, and the Node runs "
-            f"{found[0] if found else 'an unknown version'}. Use the Open vSwitch of the agent's image."
-        )
-    return ""
+    oldest = OLDEST_OVS_FOR_IPV6 if ipv6 else OLDEST_OVS
+    if found is not None and tuple(map(int, found.groups())) >= oldest:
+        return ""
+    return (
+        f"ovsAcceleration: segmentationOffload{' with IPv6 Pods' if ipv6 else ''} needs Open vSwitch "
+        f"{'.'.join(map(str, oldest))} or newer, and the Node runs "
+        f"{found[0] if found else 'an unknown version'}. Upgrade Open vSwitch, or choose another mode."
+    )
 
 
 class AccelerationSwitch:
     """Changes the mode while the agent starts. Its methods raise OSError or TimeoutError."""
 
-    def __init__(self, configured: Acceleration, bridge: OVSBridge, netlink: Netlink) -> None:
-        self._configured, self._bridge, self._netlink = configured, bridge, netlink
+    def __init__(self, configured: Acceleration, bridge: OVSBridge, netlink: Netlink, *, ipv6: bool) -> None:
+        self._configured, self._bridge, self._netlink, self._ipv6 = configured, bridge, netlink, ipv6
         self._database = bridge.database
         self._files = OffloadFiles(bridge.database.run_dir)
 
     async def apply(self) -> Outcome:
         """Enter the configured mode if it can work, and otherwise leave any other."""
         refusal = await self._version_problem()
-        problem = ""
         if self._configured is Acceleration.SEGMENTATION_OFFLOAD and not refusal:
             await self._turn_offload_on()
         elif await asyncio.to_thread(lambda: self._files.requested.exists() or self._files.enabled.exists()):
-            problem = await self._turn_offload_off()
-        outcome = Outcome(Acceleration.NONE, problem) if problem else self._outcome(refusal)
+            await self._turn_offload_off()
+        outcome = self._outcome(refusal)
         if outcome.problem:
-            logger.error("The userspace datapath is not accelerated. %s", outcome.problem)
+            logger.error("The Node is not accelerated: %s", outcome.problem)
         return outcome
 
-    async def possible_mode(self) -> Acceleration:
-        """Return the mode that the running ovs-vswitchd allows, without changing anything."""
-        return self._outcome(await self._version_problem()).mode
+    async def check(self) -> Outcome:
+        """Return the outcome for the running ovs-vswitchd, without changing anything."""
+        return self._outcome(await self._version_problem())
 
     def _outcome(self, refusal: str) -> Outcome:
         mode = self._configured
@@ -89,7 +91,8 @@ class AccelerationSwitch:
             return Outcome(
                 Acceleration.NONE,
                 f"ovsAcceleration: afxdp does not work with other_config:{TSO_KEY}. "
-                "Remove that key from Open vSwitch, and restart ovs-vswitchd.",
+                "If the agent's log names Pods that keep their offloads, delete them and restart the agent. "
+                "Otherwise remove that key from Open vSwitch, and restart ovs-vswitchd.",
             )
         return Outcome(mode)
 
@@ -101,7 +104,7 @@ class AccelerationSwitch:
         """Query the process, because the version in OVSDB can be that of the previous one."""
         if self._configured is not Acceleration.SEGMENTATION_OFFLOAD:
             return ""
-        return version_problem(await self._call("version"))
+        return version_problem(await self._call("version"), ipv6=self._ipv6)
 
     async def _call(self, command: str) -> str:
         try:
@@ -112,21 +115,19 @@ class AccelerationSwitch:
     async def _turn_offload_on(self) -> None:
         await asyncio.to_thread(self._files.requested.touch)
         await self._restart(with_offload=True)
-        if not self._has_offload():
-            await self._change_pods(undo_tcp_offloads)  # an earlier ovs-vswitchd may have had it
-        else:
-            await self._change_pods(Offloads.TCP.apply)  # a Pod for which this fails is only slower
+        # An earlier ovs-vswitchd may have had it. A Pod that cannot get offloads is only slower.
+        await self._change_pods(Offloads.TCP.apply if self._has_offload() else undo_tcp_offloads)
 
-    async def _turn_offload_off(self) -> str:
-        """Return why ovs-vswitchd has to keep segmentation offload, or an empty string."""
+    async def _turn_offload_off(self) -> None:
         if failed := await self._change_pods(undo_tcp_offloads):
-            return (
-                f"Segmentation offload cannot be turned off in these Pods: {abbreviate(failed)}. "
-                "Delete them, and restart the agent."
+            logger.error(
+                "Open vSwitch keeps segmentation offload, because these Pods keep their offloads: %s. "
+                "Delete them, and restart the agent",
+                abbreviate(failed),
             )
+            return
         await asyncio.to_thread(self._files.requested.unlink, missing_ok=True)
         await self._restart(with_offload=False)
-        return ""
 
     async def _restart(self, *, with_offload: bool) -> None:
         """Make ovs-vswitchd exit if it runs in the other mode, provided that it will be started again."""

@@ -93,7 +93,8 @@ async def prepare_node(
     )
     mtu = usable_pod_mtu(settings, node, transport)
     await bridge.ensure()
-    acceleration = await AccelerationSwitch(settings.acceleration, bridge, netlink).apply()
+    ipv6 = any(each.version == 6 for each in (transport.ips if chained else pod_cidrs))
+    acceleration = await AccelerationSwitch(settings.acceleration, bridge, netlink, ipv6=ipv6).apply()
     egress = settings.egress and settings.traffic_mode.supports_egress(bridging=settings.bridging)
     use = settings.traffic_mode.tunnel_use(egress=egress, multicluster=settings.multicluster)
     tunnel_ofport = egress_mtu = 0

@@ -149,7 +149,7 @@ class Attacher:
             await self._devices.move_to_pod(interface.device, interface, mtu)
         else:
             disabled = self._agent.settings.config.disable_tx_checksum_offload
-            offloads = Offloads.of_pods(self._agent.node, disabled=disabled)
+            offloads = Offloads.of_secondary(self._agent.node, disabled=disabled)
             await self._connect(
                 interface, network.vlan or max((each.vlan for each in pooled), default=0), mtu
             )
