@@ -23,6 +23,7 @@ MODULES: dict[str, str] = {
     "agent.externalnode.lifelines": "agent.features.externalnode.control_plane_bypass",
     "agent.facts": "agent.datapath.node_ovs_info",
     "agent.feature": "agent.core.feature",
+    "agent.features.egress.strict_drops": "agent.features.egress.unsupported",
     "agent.features.networkpolicy.isolation": "agent.core.policies.isolation",
     "agent.features.nodelatency.icmp": "agent.core.probing.icmp",
     "agent.features.proxy.nodeport_conntrack": "agent.features.proxy.deprecated_conntrack",
@@ -424,8 +425,9 @@ NAMES: dict[str, dict[str, str]] = {
     ),
     "agent.features.egress.controller": {
         "logger": "runtime.workqueue:logger",
-        "EgressController.look_at_host": "resync_host",
+        "EgressController": "agent.features.egress.deprecated_controller:EgressController",
     },
+    "agent.features.egress.deprecated_controller": {"EgressController.look_at_host": "resync_host"},
     "agent.features.egress.exceptions": {
         "LARGEST": "agent.core.services.clusterips:LARGEST",
         "Followed": "WatchedTable",

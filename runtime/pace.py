@@ -79,6 +79,14 @@ async def paced(things: Iterable[T], seconds: float | None = None) -> AsyncItera
             await pace.yield_to_loop()
 
 
+async def run_steps(steps: Iterable[None]) -> None:
+    """Run a generator to its end, yielding to the event loop after each time slice."""
+    pace = Pace()
+    for _ in steps:
+        if pace.due():
+            await pace.yield_to_loop()
+
+
 def in_parts(keys: Iterable[T]) -> Iterator[list[T]]:
     rest = iter(keys)
     while part := list(islice(rest, SORTED_AT_ONCE)):

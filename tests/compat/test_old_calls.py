@@ -11,7 +11,9 @@ import msgspec
 import pytest
 
 from agent import config as agent_config
+from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import read_egress
+from agent.features.egress.pools import Pools
 from agent.features.egress.status import Reporter
 from antctl.flows.staged import MarkedFlow
 from apis.controlplane.records import Member
@@ -23,6 +25,7 @@ from apiserver.stores import Stores
 from client.informer import Informer
 from controller import config as controller_config
 from runtime import config
+from tests.agent.egress.world import World
 from tests.apiserver.watch.test_checker import Thing
 from tests.support.release import CHECKOUT
 
@@ -68,6 +71,23 @@ def test_marked_flow_takes_positional_marks_with_or_without_a_domain_name() -> N
 def test_egress_reporter_takes_the_old_keyword() -> None:
     with pytest.deprecated_call(match="use sees_majority"):
         Reporter(None, "node-1", Informer("Egress", read_egress), hears_most=lambda: True)
+
+
+async def test_egress_controller_takes_its_released_arguments(tmp_path: Path) -> None:
+    with pytest.deprecated_call():
+        from agent.features.egress.controller import EgressController
+    world = World()
+    await world.begin()
+    await world.pool()
+    await world.egress("e", {"egressIP": "1.1.1.1", "externalIPPool": "pool"}, node1="pod1")
+    controller = EgressController(
+        "node1", world.egresses, Pools("node1", world.pools, world.nodes, world.gossip),
+        ExceptCIDRs((), world.nodes, world.load_balancers, world.cluster_ips), world.groups["node1"],
+        world.interfaces["node1"], world.datapath("node1"), world.boards["node1"], marks=tmp_path / "marks",
+    )  # fmt: skip
+    await controller.reconcile()
+    assert world.leaves()[0] == "1.1.1.1"
+    assert "1.1.1.1" in (tmp_path / "marks").read_text()
 
 
 def test_former_named_tuple_can_be_unpacked_and_indexed() -> None:

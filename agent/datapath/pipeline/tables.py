@@ -241,7 +241,7 @@ class Layout:
             features.add(Feature.IPV6)
         if node.multicast:
             features.add(Feature.MULTICAST)
-        if node.egress:
+        if node.egress or node.egress_problem:  # a strict Egress drops there too
             features.add(Feature.EGRESS)
         if node.traffic_shaping:
             features.add(Feature.TRAFFIC_SHAPING)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 
 from agent.features.egress.inputs import Egress
@@ -53,30 +54,27 @@ def decide(
     Node's IPs except those that the agent assigned. ``before`` is deprecated and has no effect.
     ``mark_of`` may raise OverflowError.
     """
+    if before is not None:
+        warnings.warn("The argument before is deprecated: omit it", DeprecationWarning, stacklevel=2)
     decision = Decision()
     by_age = sorted(egresses, key=lambda egress: egress.age)
-    addresses = {egress.key: address for egress in by_age if (address := egress.ip) is not None}
     for egress in by_age:
-        if egress.text and egress.pool and (place := places.get(egress.key)) is not None:
-            if place.node == node:
-                here = addresses[egress.key]
-                decision.links.setdefault(here, subnet_for(here, subnets.get(egress.pool)))
-            elif not place.node:
-                decision.problems[egress.key] = place.problem
-                del addresses[egress.key]
+        if _is_unplaced(egress, places):
+            decision.problems[egress.key] = places[egress.key].problem
+        elif egress.ip and egress.pool and places.get(egress.key, Placement()).node == node:
+            decision.links.setdefault(egress.ip, subnet_for(egress.ip, subnets.get(egress.pool)))
 
     marks: dict[IPAddress, int] = {}
     bandwidths: dict[IPAddress, Bandwidth] = {}
     for egress in by_age:
-        ip = addresses.get(egress.key)
-        if ip is None or not (ip in decision.links if egress.pool else ip in local or ip in decision.links):
+        ip = None if egress.key in decision.problems else egress.ip
+        if ip is None or not (ip in decision.links or (not egress.pool and ip in local)):
             continue
-        if ip not in marks:
-            try:
-                marks[ip] = mark_of(ip)
-            except OverflowError:
-                decision.problems[egress.key] = f"error allocating mark for IP {ip}: no ID available"
-                continue
+        try:
+            marks[ip] = marks.get(ip) or mark_of(ip)
+        except OverflowError:
+            decision.problems[egress.key] = f"error allocating mark for IP {ip}: no ID available"
+            continue
         decision.here[egress.key] = egress
         if egress.bandwidth is not None:
             bandwidths.setdefault(ip, egress.bandwidth)
@@ -85,33 +83,67 @@ def decide(
         LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip), ip in rebinding)
         for ip, mark in marks.items()
     )
+    if not groups:
+        return decision
+    return union(
+        [decision, route_pods(by_age, node, places, marks, groups, interfaces, alive, zones, number_of)]
+    )
 
+
+def route_pods(
+    egresses: Iterable[Egress],
+    node: str,
+    places: Mapping[str, Placement],
+    marks: Mapping[IPAddress, int],
+    groups: Mapping[str, Collection[Pod]],
+    interfaces: Callable[[str, str], Iterable[PodInterface]],
+    alive: Collection[str],
+    zones: Mapping[str, str],
+    number_of: Callable[[str], int],
+) -> Decision:
+    """Compute the part of ``decide`` that describes the Pods in ``groups``. ``marks`` has the local IPs."""
     # Unmarked packets are tunneled to the Egress IP. If it is local but marks have run out, they are dropped,
     # which is safer than using the Node IP.
-    selecting = [egress for egress in by_age if groups.get(egress.name)]
+    selecting = sorted((each for each in egresses if groups.get(each.name)), key=lambda each: each.age)
     usable = {}
     for egress in selecting:
-        ip = addresses.get(egress.key)
-        holder = node if ip in marks else egress.holder
-        if ip is None or (egress.strict and not egress.pool and not holder):
+        if (ip := egress.ip) is None or _is_unplaced(egress, places):
             continue
-        held = ip in marks if holder == node else holder in alive
+        mark = marks.get(ip, 0)
+        holder = node if mark else egress.holder
+        if egress.strict and not egress.pool and not holder:
+            continue
+        held = bool(mark) if holder == node else holder in alive
         ready = held and egress.text not in (egress.status.cloud_refused_ips or ())
         nearby = ready and node in zones and zones.get(holder) == zones[node]
-        usable[egress.key] = UsableIP(
-            egress.key, ip, marks.get(ip, 0), held or egress.key in places, ready, nearby
-        )
+        usable[egress.key] = UsableIP(egress.key, ip, mark, held or egress.key in places, ready, nearby)
 
     router = Router(selecting, usable, number_of)
-    decision.tables = router.tables(groups, before)
-    decision.chosen = {
-        way: name for way, table in decision.tables.items() if (name := table.get(EVERYWHERE[way[1]]))
-    }
-    decision.pods = tuple(
+    tables = router.tables(groups)
+    chosen = {way: name for way, table in tables.items() if (name := table.get(EVERYWHERE[way[1]]))}
+    routes = tuple(
         route
-        for (pod, _), table in decision.tables.items()
+        for (pod, _), table in tables.items()
         for interface in interfaces(*pod)
         if interface.ofport > 0
         for route in router.routes(interface, table)
     )
-    return decision
+    return Decision(pods=routes, chosen=chosen, tables=tables)
+
+
+def _is_unplaced(egress: Egress, places: Mapping[str, Placement]) -> bool:
+    return bool(egress.text and egress.pool) and egress.key in places and not places[egress.key].node
+
+
+def union(parts: Iterable[Decision]) -> Decision:
+    """Combine decisions about different IPs and Pods."""
+    whole, ips, pods = Decision(), list[LocalIP](), list[PodEgress]()
+    for part in parts:
+        whole.links |= part.links
+        whole.here |= part.here
+        whole.problems |= part.problems
+        whole.tables |= part.tables
+        whole.chosen |= part.chosen
+        ips += part.ips
+        pods += part.pods
+    return replace(whole, ips=tuple(ips), pods=tuple(pods))

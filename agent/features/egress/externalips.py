@@ -1,7 +1,7 @@
 """Connect the Egress and ServiceExternalIP controllers to their inputs.
 
     Kubernetes API ─▶ Egresses, pools, Services ─┐
-    NodeController ─▶ Nodes, their labels ───────┼▶ EgressController, ServiceController ─▶ host, flows, status
+    NodeController ─▶ Nodes, their labels ───────┼▶ EgressReconciler, ServiceController ─▶ host, flows, status
     gossip ─────────▶ live Nodes ────────────────┘
 
 Egress needs the tunnel between Nodes, ServiceExternalIP does not (Antrea v2.7).
@@ -18,7 +18,8 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.services.watches import ServiceWatches
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress import recent_ips, views
-from agent.features.egress.controller import EgressController
+from agent.features.egress.applier import Applier
+from agent.features.egress.controller import EgressReconciler
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import (
     KEY_SECRET,
@@ -33,7 +34,9 @@ from agent.features.egress.inputs import (
 from agent.features.egress.marks import MARKS_FILE
 from agent.features.egress.parts import Datapath, Groups, Handover
 from agent.features.egress.placement import needs_node
+from agent.features.egress.placer import Placer
 from agent.features.egress.pools import Memberlist, Nodes, Pools
+from agent.features.egress.resolver import Resolver
 from agent.features.egress.services import (
     ExclusionReporter,
     NeighborResponder,
@@ -41,9 +44,8 @@ from agent.features.egress.services import (
     with_external_ip,
 )
 from agent.features.egress.status import Reporter
-from agent.features.egress.strict_drops import StrictDrops
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
-from agent.features.egress.unsupported import UnsupportedMode
+from agent.features.egress.unsupported import StrictDrops, UnsupportedMode
 from agent.host import nft
 from agent.host.localaddresses import LocalAddresses
 from agent.host.mac_mark import EARLIER_TABLE
@@ -122,7 +124,7 @@ class ExternalIPs:
         self.answers: dict[str, Answer] = {"/memberlist": views.memberlist(nodes, gossip)}
         self.cluster_ips = watches.cluster_ips
         services = watches.services.part(with_external_ip)
-        self.egress: EgressController | None = None
+        self.egress: EgressReconciler | None = None
         self._unsupported: UnsupportedMode | None = None
         self._egresses: Informer[Egress] = Informer("Egress", read_egress)
         self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
@@ -135,24 +137,14 @@ class ExternalIPs:
             self._drops = StrictDrops(programmer, self._egresses, exceptions, groups, interfaces)
         if datapath is not None:
             self._refusals = UnassignableIPReporter(kube, node, lambda: pools.refused, datapath.addresses)
-            self.egress = EgressController(
-                node,
-                self._egresses,
-                pools,
-                exceptions,
-                groups,
-                interfaces,
-                datapath,
-                self._reporter,
-                marks=settings.run_dir / MARKS_FILE,
-                numbers=settings.run_dir / "egress-numbers",
-                recent_ips=settings.run_dir / recent_ips.FILE,
-                default_limit=settings.config.egress.most_ips,
-                separate_subnets=settings.gates.enabled("EgressSeparateSubnet"),
-                traffic_shaping=settings.gates.enabled("EgressTrafficShaping"),
-                refusals=self._refusals,
-                handover=handover,
+            run_dir, enabled = settings.run_dir, settings.gates.enabled
+            placer = Placer(pools, handover, settings.config.egress.most_ips, enabled("EgressSeparateSubnet"))
+            ids = run_dir / MARKS_FILE, run_dir / "egress-numbers"
+            resolver = Resolver(
+                node, self._egresses, groups, interfaces, *ids, enabled("EgressTrafficShaping")
             )
+            applier = Applier(resolver, datapath, self._reporter, placer.handover, run_dir / recent_ips.FILE)
+            self.egress = EgressReconciler(placer, resolver, applier, exceptions, self._refusals)
         elif settings.gates.enabled("Egress") and (host_problem or not settings.egress):
             self._unsupported = UnsupportedMode(
                 settings, self._egresses, pools, self._reporter, kube, host_problem, groups

@@ -174,7 +174,7 @@ def _datapath(
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
     carry = _carry(agent, flows)
     return Datapath(
-        host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack
+        host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack, flows.build
     ), source_nat
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
 
+from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress.mark_flows import EgressMarkFlows, limit, tunnel_key
@@ -17,6 +19,16 @@ logger = log.get(__name__)
 
 STATIC = "egress"
 HELD = f"{STATIC}/held"
+
+_Recipe = tuple[Any, ...]  # a function that returns flows, and its arguments
+
+
+class _Part(NamedTuple):
+    """The recipes, by owner, for one Pod's routes or for the local IPs."""
+
+    source: object
+    recipes: dict[str, _Recipe]
+    remote: set[IPAddress]
 
 
 class EgressFlows:
@@ -37,8 +49,11 @@ class EgressFlows:
         self._programmer = programmer
         self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled
-        self._owners: set[str] = set()
-        self._sources: Mapping[str, object] = {}  # what the flows of routes and choices were built from
+        self._parts: dict[str, _Part] = {}  # by interface name; the local IPs have ""
+        self._ends: Mapping[IPAddress, IPAddress | None] = {}  # a copy of ``ends`` that ``_parts`` share
+        self._dirty: set[str] = set()  # the owners in parts that have changed
+        self._built: dict[str, _Recipe] = {}  # by owner
+        self._undeclared: dict[str, list[Flow]] = {}  # the built flows that ``apply`` has not seen
         self._excepted: set[IPNetwork] = set()
         self._limited: set[int] = set()
         self._keyed = keyed_families(node)
@@ -59,47 +74,75 @@ class EgressFlows:
     def hold_back(self, pods: Iterable[PodInterface]) -> None:
         """Drop these Pods' external traffic until the next ``apply``."""
         self._programmer.set_flows(HELD, [flow for pod in pods for flow in self._flows.held(pod)])
-        self._owners.add(HELD)
 
     def apply(self, ips: Collection[LocalIP], pods: Collection[PodEgress]) -> None:
         """Declare flows and meters for exactly these local Egress IPs and Pods."""
-        wanted = {f"{STATIC}/ip/{local.ip}": list(self._flows.ip(local)) for local in ips}
-        if self._keyed:
-            keyed = self._distinct([local for local in ips if local.ip.version in self._keyed])
-            wanted[f"{STATIC}/keys"] = [flow for one in keyed for flow in self._flows.keyed(one)]
-        remote = remote_ips(pods)
-        for ip in remote:
-            if (end := self.ends.get(ip)) or ip.version not in self._keyed:
-                wanted[f"{STATIC}/remote/{ip}"] = list(self._flows.remote(ip, end))
-        routes, choices = defaultdict(list), {}
-        for route in pods:
-            owner = f"{STATIC}/pod/{route.pod.name}/{route.version}"
-            end = self.ends.get(route.ip) if route.ip and self.ends else None
-            routes[f"{owner}/{route.egress}" if route.destination else owner].append((route, end))
-            if route.choices:
-                choices[f"{STATIC}/choices/{route.egress}/{route.version}"] = route.choices
-        if any(route.egress and not route.ip for route in pods):
-            wanted[f"{STATIC}/drop"] = [self._flows.drop()]
-        sources: dict[str, object] = dict(routes)
-        for owner, pairs in routes.items():
-            if pairs != self._sources.get(owner):
-                wanted[owner] = [flow for pair in pairs for flow in self._flows.pod(*pair)]
-        for owner, addresses in choices.items():
-            sources[owner] = addresses, [self.ends.get(each.ip) for each in addresses]
-            if sources[owner] != self._sources.get(owner):
-                wanted[owner] = list(self._flows.choose(addresses, self.ends))
-        for owner in self._owners - wanted.keys() - sources.keys():
+        list(self.build(ips, pods))
+        undeclared, self._undeclared = self._undeclared, {}
+        for owner in (HELD, *(owner for owner, flows in undeclared.items() if not flows)):
             self._programmer.remove_owner(owner)
-        for owner, flows in wanted.items():
+        for owner, flows in undeclared.items():
             self._programmer.set_flows(owner, flows)
-        self._owners, self._sources = {*wanted, *sources}, sources
         for mark in self._limited:
             self._programmer.forget_meter(mark)
         limited = [local for local in ips if self._flows.limits and local.bandwidth is not None]
         for local in limited:
             self._programmer.want_meter(f"{STATIC}/ip/{local.ip}", limit(local))
         self._limited = {local.mark for local in limited}
-        self._tunnelled(remote)
+        self._tunnelled(set[IPAddress]().union(*(part.remote for part in self._parts.values())))
+
+    def build(self, ips: Collection[LocalIP], pods: Collection[PodEgress]) -> Iterator[None]:
+        """Build the flows that differ from the last call's, in steps. ``apply`` declares them."""
+        sources: dict[str, list[Any]] = defaultdict(list, {"": list(ips)})
+        for route in pods:
+            sources[route.pod.name].append(route)
+        recipes: dict[str, _Recipe] = {}
+        self._ends = self._ends if self._ends == self.ends else dict(self.ends)
+        for name in self._parts.keys() - sources.keys():
+            self._dirty.update(self._parts.pop(name).recipes)
+        for name, source in sources.items():
+            before = self._parts.get(name)
+            if before is None or before.source != (source, self._ends):
+                self._parts[name] = self._pod_part(source) if name else self._ip_part(source)
+                self._dirty.update(self._parts[name].recipes, before.recipes if before else ())
+            recipes |= self._parts[name].recipes  # Pods can share an owner
+            yield
+        while self._dirty:
+            owner = self._dirty.pop()
+            if owner not in recipes:
+                self._built.pop(owner, None)
+                self._undeclared[owner] = []
+            elif recipes[owner] != self._built.get(owner):
+                make, *arguments = self._built[owner] = recipes[owner]
+                self._undeclared[owner] = list(make(*arguments))
+            yield
+
+    def _ip_part(self, ips: list[LocalIP]) -> _Part:
+        keyed = self._distinct([local for local in ips if local.ip.version in self._keyed])
+        recipes: dict[str, _Recipe] = {f"{STATIC}/ip/{local.ip}": (self._flows.ip, local) for local in ips}
+        recipes |= {f"{STATIC}/key/{local.ip}": (self._flows.keyed, local) for local in keyed}
+        return _Part((ips, self._ends), recipes, set())
+
+    def _pod_part(self, routes: list[PodEgress]) -> _Part:
+        flows, ends, remote = self._flows, self._ends, remote_ips(routes)
+        recipes: dict[str, _Recipe] = {}
+        for ip in remote:
+            if ends.get(ip) or ip.version not in self._keyed:
+                recipes[f"{STATIC}/remote/{ip}"] = flows.remote, ip, ends.get(ip)
+        for route in routes:
+            owner = f"{STATIC}/pod/{route.pod.name}/{route.version}"
+            owner += f"/{route.egress}" if route.destination else ""
+            end = ends.get(route.ip) if route.ip else None
+            recipes[owner] = *recipes.get(owner, (self._route_flows,)), (route, end)
+            if route.choices:
+                choose = flows.choose, route.choices, {each.ip: ends.get(each.ip) for each in route.choices}
+                recipes[f"{STATIC}/choices/{route.egress}/{route.version}"] = choose
+            elif route.egress and not route.ip:
+                recipes[f"{STATIC}/drop"] = list, [flows.drop()]
+        return _Part((routes, self._ends), recipes, remote)
+
+    def _route_flows(self, *routes: tuple[PodEgress, IPAddress | None]) -> list[Flow]:
+        return [flow for route, end in routes for flow in self._flows.pod(route, end)]
 
     def _distinct(self, ips: Collection[LocalIP]) -> list[LocalIP]:
         """Return the IPs whose tunnel key is unique. A collision could give a Pod the wrong Egress IP."""

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import base64
 import binascii
-import functools
 import ipaddress
 from collections.abc import Iterable
 
 import msgspec
 
-from agent.features.egress.model import Bandwidth, Subnet
+from agent.features.egress.model import Bandwidth, Subnet, parse_ip
 from agent.features.egress.placement import Claim
 from agent.net.model import IPAddress
 from apis import labels
@@ -25,8 +24,6 @@ from apis.quantity import whole
 KEY_SECRET = "antrea-memberlist-keys"
 KEY_LENGTHS = (16, 24, 32)  # bytes, of AES-128 to AES-256
 MOST_KBPS = 0xFFFFFFFF  # the maximum rate of a meter
-
-_parse_ip = functools.lru_cache(16384)(ipaddress.ip_address)
 
 
 class Egress(msgspec.Struct, frozen=True, gc=False):
@@ -47,7 +44,11 @@ class Egress(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def ip(self) -> IPAddress | None:
-        return _parse_ip(self.text) if self.text else None
+        return parse_ip(self.text) if self.text else None
+
+    @property
+    def packed(self) -> bytes:
+        return parse_ip(self.text).packed if self.text else b""
 
     @property
     def key(self) -> str:
@@ -97,7 +98,7 @@ def read_egress(raw: bytes | msgspec.Raw) -> Egress:
     addresses = _with_allocated_ips(spec, status)
     for ip, _ in addresses:
         if ip:
-            _parse_ip(ip)
+            parse_ip(ip)
     first = addresses[0]
     return Egress(
         metadata.name,

@@ -8,11 +8,16 @@ Egress, ExternalIPPool, Node, gossip ─▶ placement of IPs on Nodes
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import functools
+import ipaddress
+from collections.abc import Iterable, Mapping
+from typing import Any
 
 import msgspec
 
 from agent.net.model import IPAddress, IPNetwork, PodInterface
+
+parse_ip = functools.lru_cache(16384)(ipaddress.ip_address)
 
 
 class Subnet(msgspec.Struct, frozen=True):
@@ -72,6 +77,14 @@ class PodEgress(msgspec.Struct, frozen=True):
         known = self.ip or self.destination
         assert known is not None
         return known.version
+
+
+def changed_keys(before: Mapping[str, Any], now: Mapping[str, Any]) -> list[str]:
+    """Return the keys that were added, changed or removed. Fast if the mappings share most values."""
+    if before == now:
+        return []
+    changed = [key for key, value in now.items() if before.get(key) is not value and before.get(key) != value]
+    return [*changed, *(before.keys() - now.keys())]
 
 
 def remote_ips(routes: Iterable[PodEgress]) -> set[IPAddress]:

@@ -137,3 +137,5 @@ class Datapath(msgspec.Struct, frozen=True):
     carry: Callable[[Mapping[IPAddress, str]], Awaitable[None]] | None = None
     """If a tunnel needs it, receives the Node of each remote Egress IP before traffic is sent to it."""
     conntrack: ConntrackReconciler = msgspec.field(default_factory=ConntrackReconciler)
+    build_flows: Callable[[Collection[LocalIP], Collection[PodEgress]], Iterable[None]] = lambda ips, pods: ()
+    """Does most of the work of ``flows.apply`` beforehand, in steps."""

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cached_property
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 
 from agent.core.nodes.objects import NodeFacts
+from agent.features.egress.model import parse_ip
 
 # The agent's virtual Service addresses and the two ends of the underlay device are in this range.
 _AGENT_ADDRESSES = ip_network("169.254.0.240/28")
@@ -24,7 +25,7 @@ class ReservedIPs:
 
     def by(self, text: str) -> str:
         """Describe the Node or Pod CIDR that owns the IP; return "" if it is free."""
-        ip = ip_address(text)
+        ip = parse_ip(text)
         for version, rest in self._sizes:
             if version == ip.version and (found := self._parts.get((version, rest, int(ip) >> rest))):
                 return found
@@ -32,7 +33,7 @@ class ReservedIPs:
 
     def bars(self, text: str) -> str:
         """Return why the IP cannot be an Egress IP, or "" if it can."""
-        ip = ip_address(text)
+        ip = parse_ip(text)
         if ip.is_loopback:
             return "a loopback address"
         if ip.is_multicast:

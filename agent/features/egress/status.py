@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 
 from agent.features.egress.inputs import Egress, by_address
+from agent.features.egress.model import changed_keys
 from agent.net.model import IPAddress
 from apis.antrea.egresses import Address, Assignment, EgressStatus
 from apis.kubernetes.meta import Condition
@@ -34,6 +35,7 @@ from compat.deprecation import renamed_argument
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.health import Severity
+from runtime.pace import paced
 from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
 
@@ -187,9 +189,8 @@ class Reporter:
         self._egresses = egresses
         self._reports: Mapping[str, Report] = {}
         self._rivals: Mapping[IPAddress, str] = {}
-        self._written: dict[
-            str, str
-        ] = {}  # last patched resourceVersion; wait for the watch to deliver the next
+        self._unchecked: dict[str, None] = {}  # the keys whose status may differ from their report, in order
+        self._written: dict[str, str] = {}  # the last patched resourceVersion; the watch delivers the next
         self._events: deque[tuple[Subject, dict[str, Any]]] = deque(maxlen=MOST_EVENTS)
         self._loop = ReconcileLoop(
             "egress-status",
@@ -198,11 +199,16 @@ class Reporter:
             log_level=log.V(1),
             severity=Severity.WARNING,
         )
+        egresses.on_object(self._egress_changed)
         egresses.on_change(self._loop.trigger)
+
+    def _egress_changed(self, name: str, old: Egress | None, new: Egress | None) -> None:
+        self._unchecked |= {key: None for key in by_address([new] if new else ()) if key in self._reports}
 
     def report(self, reports: Mapping[str, Report]) -> None:
         """Replace the statuses that this agent should write, by ``Egress.key``."""
-        self._reports = {key: self._with_rival(report) for key, report in reports.items()}
+        before, self._reports = self._reports, {key: self._with_rival(each) for key, each in reports.items()}
+        self._unchecked |= dict.fromkeys(changed_keys(before, self._reports))
         self._loop.trigger()
 
     def report_conflicts(self, rivals: Mapping[IPAddress, str]) -> None:
@@ -264,13 +270,8 @@ class Reporter:
 
     def _patience(self) -> float | None:
         """Return the seconds until the next retry, if any. Never 0, because the watch may lag."""
-        waits = [
-            self._pause(name, report)
-            for name, report in self._reports.items()
-            if (name in self._said or name in self._refused)
-            and (egress := self._egress(name)) is not None
-            and not report.is_in(egress.status)
-        ]
+        tried = self._reports.keys() & self._unchecked.keys() & {*self._said, *self._refused}
+        waits = [self._pause(name, self._reports[name]) for name in tried]
         return max(0.2, min(waits)) if waits else None
 
     async def _write_all(self) -> float | None:
@@ -281,9 +282,12 @@ class Reporter:
         for kept in (self._written, self._said, self._refused):
             for name in kept.keys() - self._reports.keys():
                 del kept[name]
-        for name, report in list(self._reports.items()):
-            egress = self._egress(name)
-            if egress is None or report.is_in(egress.status) or self._written.get(name) == egress.version:
+        async for name in paced(list(self._unchecked)):
+            report, egress = self._reports.get(name), self._egress(name)
+            if report is None or egress is None or report.is_in(egress.status):
+                del self._unchecked[name]
+                continue
+            if self._written.get(name) == egress.version:
                 continue
             if report.wanted not in (None, egress.text) or report.listed != egress.listed:
                 continue  # the IP has changed; a new report will follow

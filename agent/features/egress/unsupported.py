@@ -1,27 +1,97 @@
-"""Report in the status of each Egress that the traffic mode, or this host, keeps it from working."""
+"""Run instead of the Egress reconciler, if the traffic mode or this host keeps Egress from working."""
 
 from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
 
 import msgspec
 
 from agent.config import Settings
+from agent.core.interfaces import InterfaceStore
 from agent.core.nodes.objects import REFUSED_ANNOTATION
+from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.datapath.pipeline.results import ProgrammerError
+from agent.features.egress.exceptions import ExceptCIDRs
+from agent.features.egress.flows import EgressFlows
 from agent.features.egress.inputs import Egress, by_address
 from agent.features.egress.parts import Groups
+from agent.features.egress.placer import Cluster
 from agent.features.egress.pools import ALL_NODES, Pools
+from agent.features.egress.resolver import Resolver
 from agent.features.egress.status import Report, Reporter
+from apis.antrea.egresses import EgressStatus
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
 from client.resources import NODES
 from client.rest import RestClient
 from runtime.health import Severity
+from runtime.pace import run_steps
 from runtime.workqueue import ReconcileLoop
 
 _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited to 256 KiB
 
 
+class _WithoutAddresses(Resolver):
+    """Treats every Egress as having no address. One that has not been received yet counts as strict."""
+
+    def _egress(self, name: str) -> Egress | None:
+        if name not in self.groups.egress_groups:
+            return None
+        unknown = Egress(name, "", "", "", "", "", None, EgressStatus(), strict=True)
+        known = self.egresses.objects.get(name, unknown)
+        return msgspec.structs.replace(unknown, destinations=known.destinations) if known.strict else None
+
+
+class StrictDrops:
+    """Gives a Node without a tunnel the usual flows of Egresses that have no address. Strict ones drop.
+
+    It waits for neither gossip nor the host, and ``declare`` and ``install`` not even for the Kubernetes API.
+    """
+
+    def __init__(
+        self,
+        programmer: FlowProgrammer,
+        egresses: Informer[Egress],
+        exceptions: ExceptCIDRs,
+        groups: Groups,
+        interfaces: InterfaceStore,
+    ) -> None:
+        self.synced = asyncio.Event()
+        self.loop = ReconcileLoop("egress-drops", self._reconcile, expected=(OSError, ProgrammerError))
+        self._programmer, self._exceptions = programmer, exceptions
+        self._resolver = _WithoutAddresses(programmer.node.name, egresses, groups, interfaces)
+        self._flows = EgressFlows(programmer, programmer.node)
+        self._flows.install_static(())
+        self._one_at_a_time = asyncio.Lock()
+        self._resolver.on_change(self.loop.trigger)
+        exceptions.on_change(self.loop.trigger)
+
+    def _steps(self) -> Iterator[None]:
+        yield from self._resolver.read_changes()
+        yield from self._resolver.resolve({}, frozenset(), Cluster())
+        self._resolver.changed.clear()
+        yield from self._flows.build((), self._resolver.decision().pods)
+
+    def declare(self) -> None:
+        list(self._steps())
+        self._flows.apply((), self._resolver.decision().pods)
+
+    async def install(self) -> None:
+        async with self._one_at_a_time:
+            await run_steps(self._steps())
+            self.declare()
+        await self._programmer.commit()
+
+    async def _reconcile(self) -> None:
+        if self._resolver.egresses.synced and self._exceptions.known:
+            self._flows.install_static(await self._exceptions.networks())
+            await self.install()
+            self.synced.set()
+
+
 class UnsupportedMode:
-    """Runs instead of the Egress controller. One agent reports for each Egress."""
+    """Says in the status of each Egress why it has no effect. One agent reports for each Egress."""
 
     def __init__(
         self,

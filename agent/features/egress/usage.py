@@ -69,8 +69,12 @@ class Usage:
             if (ip := egress.ip) and (egress.name, ip) in used
         }
 
+    def node_of(self, key: str) -> str:
+        """Return the Node of an address, from the placement or else the status."""
+        node = self.node if key in self.decision.here else self.places.get(key, Placement()).node
+        return node or self.egresses[key].holder
+
     def describe(self, key: str) -> UsedEgress | None:
         if (egress := self.egresses.get(key)) is None:
             return None
-        node = self.node if key in self.decision.here else self.places.get(key, Placement()).node
-        return UsedEgress(egress.name, egress.text, node or egress.holder, egress.uid)
+        return UsedEgress(egress.name, egress.text, self.node_of(key), egress.uid)

@@ -478,7 +478,7 @@ async def half_done(monkeypatch: pytest.MonkeyPatch, error: BaseException) -> Wo
         raise error
 
     with monkeypatch.context() as patch, pytest.raises(type(error)):
-        patch.setattr(world.controllers["node1"]._datapath.routes, "apply", fail)
+        patch.setattr(world.controllers["node1"]._applier.datapath.routes, "apply", fail)
         await world.controllers["node1"].reconcile()
     assert world.holders("1.1.1.1") == ["node1"]
     return world
@@ -496,7 +496,9 @@ async def test_the_address_of_a_failed_pass_goes_without_the_switch(monkeypatch:
 
 async def test_the_address_of_a_cancelled_pass_is_handed_over(monkeypatch: pytest.MonkeyPatch) -> None:
     world = await half_done(monkeypatch, asyncio.CancelledError())
-    world.controllers["node1"]._lent = set()  # as when it is cancelled before the kernel has answered
+    world.controllers[
+        "node1"
+    ]._applier._lent = set()  # as when it is cancelled before the kernel has answered
     await world.controllers["node1"].hand_over(lambda: world.lose("node1"))
     assert world.holders("1.1.1.1") == []
 

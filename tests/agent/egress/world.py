@@ -17,12 +17,15 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.nodes.controller import NodeController
 from agent.core.services.clusterips import ClusterIPs
 from agent.core.services.objects import Service, read_service
-from agent.features.egress.controller import EgressController
+from agent.features.egress.applier import Applier
+from agent.features.egress.controller import EgressReconciler
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.inputs import Egress, Pool, by_address, read_egress, read_pool
 from agent.features.egress.model import LocalIP, PodEgress, Subnet
-from agent.features.egress.parts import Datapath
+from agent.features.egress.parts import Datapath, Handover
+from agent.features.egress.placer import Placer
 from agent.features.egress.pools import Pools
+from agent.features.egress.resolver import Resolver
 from agent.features.egress.services import with_external_ip
 from agent.features.egress.status import Report
 from agent.features.egress.unassignable_ips import UnassignableIPReporter
@@ -120,7 +123,7 @@ class Host:
         self.step("nat")
 
     async def apply_routes(self, ips: Collection[LocalIP]) -> None:
-        assert all(local.ip in self.links for local in ips if local.subnet)
+        assert all(local.ip in self.links or local.ip in self.missing for local in ips if local.subnet)
         self.routes = {local for local in ips if local.subnet}
         self.step("routes")
 
@@ -211,6 +214,8 @@ class Groups:
 
 
 class World:
+    handover = Handover
+
     def __init__(self, excepted: Collection[IPNetwork] = (), **options: Any) -> None:
         self.options = options
         self.excepted = excepted
@@ -232,29 +237,23 @@ class World:
         self.refusals: dict[str, UnassignableIPReporter] = {}
         self.controllers = {name: self.controller(name) for name in NAMES}
 
-    def controller(self, name: str) -> EgressController:
+    def datapath(self, name: str) -> Datapath:
         host = self.hosts[name]
-        pools = Pools(name, self.pools, self.nodes, self.gossip)
-        self.refusals[name] = UnassignableIPReporter(None, name, lambda: pools.refused, Addresses(host))  # type: ignore[arg-type]
-        return EgressController(
-            name,
-            self.egresses,
-            pools,
-            ExceptCIDRs(self.excepted, self.nodes, self.load_balancers, self.cluster_ips),
-            self.groups[name],
-            self.interfaces[name],
-            Datapath(
-                Addresses(host),
-                Adapter(host.apply_routes),
-                Adapter(host.apply_nat),
-                Flows(host),
-                Adapter(host.apply_crossing),
-                host,
-            ),
-            self.boards[name],  # type: ignore[arg-type]
-            refusals=self.refusals[name],
-            **self.options,
-        )
+        routes, nat, crossing = map(Adapter, (host.apply_routes, host.apply_nat, host.apply_crossing))
+        return Datapath(Addresses(host), routes, nat, Flows(host), crossing, host)
+
+    def controller(self, name: str) -> EgressReconciler:
+        def options(*names: str) -> dict[str, Any]:
+            return {key: value for key, value in self.options.items() if key in names}
+
+        datapath, pools = self.datapath(name), Pools(name, self.pools, self.nodes, self.gossip)
+        self.refusals[name] = UnassignableIPReporter(None, name, lambda: pools.refused, datapath.addresses)  # type: ignore[arg-type]
+        placer = Placer(pools, self.handover(), **options("default_limit", "separate_subnets"))
+        inputs = self.egresses, self.groups[name], self.interfaces[name]
+        resolver = Resolver(name, *inputs, **options("marks", "traffic_shaping"))
+        applier = Applier(resolver, datapath, self.boards[name], placer.handover)  # type: ignore[arg-type]
+        exceptions = ExceptCIDRs(self.excepted, self.nodes, self.load_balancers, self.cluster_ips)
+        return EgressReconciler(placer, resolver, applier, exceptions, self.refusals[name])
 
     async def begin(self) -> None:
         """Three nodes, a pool with an address for an Egress, and a pod of that on each node."""
@@ -348,7 +347,8 @@ class World:
                 document = self.objects.get(egress)
                 if document is None or report.is_in(self.egresses.objects[egress].status):
                     continue
-                if report.instead_of not in (None, by_address(self.egresses.objects.values())[key].holder):
+                address = by_address([self.egresses.objects[egress]]).get(key)
+                if address is None or report.instead_of not in (None, address.holder):
                     continue
                 patch = report.patch(self.egresses.objects[egress])
                 document["status"] |= msgspec.to_builtins(patch["status"])

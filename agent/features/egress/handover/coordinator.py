@@ -77,10 +77,13 @@ class Coordinator(Handover):
         self, egresses: Sequence[Egress], places: Mapping[str, Placement], rings: Mapping[str, Ring]
     ) -> Mapping[str, Placement]:
         previous, self._owners, self._egresses = self._owners, {}, {}
-        ips = {egress.key: ip for egress in egresses if egress.key in places and (ip := egress.ip)}
         for egress in egresses:
-            if (ip := ips.get(egress.key)) and self._owners.get(ip) != self._node.name:
-                self._owners[ip], self._egresses[ip] = places[egress.key].node, egress
+            if (
+                (place := places.get(egress.key))
+                and (ip := egress.ip)
+                and self._owners.get(ip) != self._node.name
+            ):
+                self._owners[ip], self._egresses[ip] = place.node, egress
         if not previous:  # before a restart, this Node may have substituted for an owner that is back now
             self._assigned = {*self._assigned, *(self._host.local & self._standby_ips(self._node.name))}
         self._track_isolation()
@@ -93,7 +96,8 @@ class Coordinator(Handover):
         self._unapplied = False
         delayed = {ip: move.peer for ip, move in self._arrivals.items() if move.deferred}
         delayed |= dict.fromkeys(self.departing, self._node.name)
-        return {**places, **{name: Placement(delayed[ip]) for name, ip in ips.items() if ip in delayed}}
+        moving = ((each.key, ip) for each in egresses if delayed and (ip := each.ip) in delayed)
+        return {**places, **{key: Placement(delayed[ip]) for key, ip in moving if key in places}}
 
     async def run(self) -> None:
         await self._standby.run()
