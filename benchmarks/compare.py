@@ -58,6 +58,7 @@ FROM_CHECKOUT = (
 )
 # The measuring code that those import. Both sides also use the same kube-apiserver and load generator.
 _SUPPORT_FROM_CHECKOUT = (
+    "benchmarks/egress.py",  # a benchmark that needs a revision after 0.2.0
     "lab/flowmonitor.py",
     "tests/kubernetes/binaries.py",
     "tests/kubernetes/clients.py",
@@ -128,6 +129,7 @@ BENCHMARKS = (
         shares_setup=False,
     ),
     Benchmark("footprint", slow=("synchronized", "idle, each", "labels change", "arrive", "restart")),
+    Benchmark("egress", slow=("is edited", "Pod joins", "a status", "is added", "fails", "starts")),
     Benchmark("layer7", slow=("HTTP",)),
     Benchmark("packets", ("logged", "rejected", "DNS answer")),
     Benchmark("services", slow=("first installation", "restart", "one endpoint")),

@@ -66,6 +66,7 @@ BENCHMARKS = [
     case(f"failover --repeat=1 {only('node lost', 'two zones', 'planned move')}", 3, LAB, FAILOVER),
     case(f"flowexport {only(' 10,000', 'memory', 'IPFIX', 'sink: log', 'query')}", 13, LAB),
     case(f"flows {only('ordered', 'restart', 'memory', 'CNI', 'killed')}", 10, LAB),
+    case("egress", 6),
     case("footprint --repeat=1", 8, LAB),
     case("gateways --repeat=1", 1, LAB),
     case("conntrack", 6, LAB),
