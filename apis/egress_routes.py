@@ -6,7 +6,7 @@ equals, the oldest wins. An Egress without a usable address is skipped, unless i
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 from typing import Final, NamedTuple
 
@@ -47,9 +47,12 @@ def parse_destinations(spec: EgressSpec) -> tuple[Destination, ...]:
     )
 
 
-def routing_table(candidates: Iterable[Candidate], version: int) -> dict[IPNetwork, str]:
-    """Return the name of the Egress for each prefix, or "" where none applies. See ``lookup``.
+def ranked_routes(
+    candidates: Iterable[Candidate], version: int
+) -> Iterator[tuple[Sequence[IPNetwork], Iterator[tuple[str, IPNetwork]]]]:
+    """Yield each prefix, last in a list of those that enclose it, and the destinations that match it.
 
+    The destinations come with the names of their Egresses, the winner first.
     ``candidates`` are ordered oldest first. A strict Egress of only the other family loses ties,
     so that a Pod can have one Egress for each family.
     """
@@ -61,19 +64,22 @@ def routing_table(candidates: Iterable[Candidate], version: int) -> dict[IPNetwo
                 for exception in exceptions:
                     claims.setdefault(exception, [])
 
-    def winner(nested: Sequence[IPNetwork]) -> str:
-        ranked = (claim for prefix in reversed(nested) for claim in claims[prefix])
-        return next((name for name, exceptions in ranked if exceptions.isdisjoint(nested)), "")
+    def ranked(nested: Sequence[IPNetwork]) -> Iterator[tuple[str, IPNetwork]]:
+        for cidr in reversed(nested):
+            for name, exceptions in claims[cidr]:
+                if not exceptions or exceptions.isdisjoint(nested):
+                    yield name, cidr
 
-    table: dict[IPNetwork, str] = {}
-    enclosing: list[IPNetwork] = []
+    nested: list[IPNetwork] = []
     prefixes = (prefix for prefix in claims if prefix.version == version)
     for prefix in sorted(prefixes, key=lambda each: (int(each.network_address), each.prefixlen)):
-        while enclosing and prefix.network_address not in enclosing[-1]:
-            enclosing.pop()
-        enclosing.append(prefix)
-        table[prefix] = winner(enclosing)
-    return table
+        nested = [*(each for each in nested if prefix.network_address in each), prefix]
+        yield nested, ranked(nested)
+
+
+def routing_table(candidates: Iterable[Candidate], version: int) -> dict[IPNetwork, str]:
+    """Return the name of the winning Egress for each prefix, or "" where none applies. See ``lookup``."""
+    return {nested[-1]: next(ranked, ("",))[0] for nested, ranked in ranked_routes(candidates, version)}
 
 
 def lookup(table: Mapping[IPNetwork, str], destination: IPAddress) -> str:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from apis.addresses import IPNetwork
 from apis.antrea.egresses import Address, Egress, EgressStatus
-from apis.egress_routes import Candidate, Destination, parse_destinations, routing_table
+from apis.egress_routes import Candidate, Destination, parse_destinations, ranked_routes
 
 MAX_LOSSES: Final = 10  # of each kind, for one Egress in one set of Egresses and one family
 
@@ -87,26 +87,12 @@ def find_losses(claims: Iterable[Claim]) -> dict[str, set[Loss]]:
 
 def _contests(candidates: list[Candidate], version: int) -> Iterator[tuple[str, dict[str, IPNetwork]]]:
     """Yield the winner of each route that some address uses, and each Egress's longest match for it."""
-    table = routing_table(candidates, version)
-    claimants: dict[IPNetwork, list[tuple[str, frozenset[IPNetwork]]]] = {}
-    for candidate in candidates:
-        for cidr, exceptions in candidate.destinations:
-            claimants.setdefault(cidr, []).append((candidate.name, exceptions))
-    chains: list[list[IPNetwork]] = []  # each prefix, after those that enclose it
-    uncovered = {prefix: prefix.num_addresses for prefix in table}  # addresses outside its nested prefixes
-    chain: list[IPNetwork] = []
-    for prefix in sorted(table, key=lambda each: (int(each.network_address), each.prefixlen)):
-        chain = [each for each in chain if prefix.network_address in each]
-        if chain:
-            uncovered[chain[-1]] -= prefix.num_addresses
-        chain.append(prefix)
-        chains.append(chain)
-    for chain in chains:
-        if uncovered[chain[-1]] and (winner := table[chain[-1]]):
-            matches = {
-                name: prefix
-                for prefix in chain
-                for name, exceptions in claimants.get(prefix, ())
-                if not exceptions or exceptions.isdisjoint(chain)
-            }
-            yield winner, matches
+    routes = list(ranked_routes(candidates, version))
+    uncovered: dict[IPNetwork, int] = {}  # the number of addresses outside a prefix's nested prefixes
+    for (*enclosing, prefix), _ in routes:
+        uncovered[prefix] = prefix.num_addresses
+        if enclosing:
+            uncovered[enclosing[-1]] -= prefix.num_addresses
+    for nested, ranked in routes:
+        if uncovered[nested[-1]] and (matches := list(ranked)):
+            yield matches[0][0], dict(reversed(matches))
