@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from types import MappingProxyType
 
 from agent.features.egress.inputs import Egress
@@ -83,11 +84,10 @@ def decide(
         LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip), ip in rebinding)
         for ip, mark in marks.items()
     )
-    if not groups:
-        return decision
-    return union(
-        [decision, route_pods(by_age, node, places, marks, groups, interfaces, alive, zones, number_of)]
+    pods = (
+        route_pods(by_age, node, places, marks, groups, interfaces, alive, zones, number_of) if groups else ()
     )
+    return union([decision, *(part for _, part in pods)])
 
 
 def route_pods(
@@ -100,8 +100,8 @@ def route_pods(
     alive: Collection[str],
     zones: Mapping[str, str],
     number_of: Callable[[str], int],
-) -> Decision:
-    """Compute the part of ``decide`` that describes the Pods in ``groups``. ``marks`` has the local IPs."""
+) -> Iterator[tuple[Pod, Decision]]:
+    """Yield the part of ``decide`` that describes each Pod in ``groups``. ``marks`` has the local IPs."""
     # Unmarked packets are tunneled to the Egress IP. If it is local but marks have run out, they are dropped,
     # which is safer than using the Node IP.
     selecting = sorted((each for each in egresses if groups.get(each.name)), key=lambda each: each.age)
@@ -119,16 +119,13 @@ def route_pods(
         usable[egress.key] = UsableIP(egress.key, ip, mark, held or egress.key in places, ready, nearby)
 
     router = Router(selecting, usable, number_of)
-    tables = router.tables(groups)
-    chosen = {way: name for way, table in tables.items() if (name := table.get(EVERYWHERE[way[1]]))}
-    routes = tuple(
-        route
-        for (pod, _), table in tables.items()
-        for interface in interfaces(*pod)
-        if interface.ofport > 0
-        for route in router.routes(interface, table)
-    )
-    return Decision(pods=routes, chosen=chosen, tables=tables)
+    for pod, own in groupby(router.tables(groups).items(), key=lambda item: item[0][0]):
+        tables, attached = dict(own), [each for each in interfaces(*pod) if each.ofport > 0]
+        chosen = {way: name for way, table in tables.items() if (name := table.get(EVERYWHERE[way[1]]))}
+        routes = (
+            route for table in tables.values() for each in attached for route in router.routes(each, table)
+        )
+        yield pod, Decision(pods=tuple(routes), chosen=chosen, tables=tables)
 
 
 def _is_unplaced(egress: Egress, places: Mapping[str, Placement]) -> bool:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress.mark_flows import EgressMarkFlows, limit, tunnel_key
-from agent.features.egress.model import LocalIP, PodEgress, remote_ips
+from agent.features.egress.model import LocalIP, PodEgress, changed_keys, remote_ips
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
 from agent.net.traffic import keyed_families
 from runtime import log
@@ -21,14 +21,7 @@ STATIC = "egress"
 HELD = f"{STATIC}/held"
 
 _Recipe = tuple[Any, ...]  # a function that returns flows, and its arguments
-
-
-class _Part(NamedTuple):
-    """The recipes, by owner, for one Pod's routes or for the local IPs."""
-
-    source: object
-    recipes: dict[str, _Recipe]
-    remote: set[IPAddress]
+_Recipes = dict[str, _Recipe]  # by owner
 
 
 class EgressFlows:
@@ -49,10 +42,11 @@ class EgressFlows:
         self._programmer = programmer
         self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled
-        self._parts: dict[str, _Part] = {}  # by interface name; the local IPs have ""
+        self._parts: dict[str, tuple[object, _Recipes]] = {}  # with their source; one for each Pod interface
+        self._remote: dict[str, set[IPAddress]] = {}  # by interface, the IPs to which it tunnels
         self._ends: Mapping[IPAddress, IPAddress | None] = {}  # a copy of ``ends`` that ``_parts`` share
         self._dirty: set[str] = set()  # the owners in parts that have changed
-        self._built: dict[str, _Recipe] = {}  # by owner
+        self._built: _Recipes = {}
         self._undeclared: dict[str, list[Flow]] = {}  # the built flows that ``apply`` has not seen
         self._excepted: set[IPNetwork] = set()
         self._limited: set[int] = set()
@@ -89,24 +83,23 @@ class EgressFlows:
         for local in limited:
             self._programmer.want_meter(f"{STATIC}/ip/{local.ip}", limit(local))
         self._limited = {local.mark for local in limited}
-        self._tunnelled(set[IPAddress]().union(*(part.remote for part in self._parts.values())))
+        self._tunnelled(self._remote_ips())
 
     def build(self, ips: Collection[LocalIP], pods: Collection[PodEgress]) -> Iterator[None]:
         """Build the flows that differ from the last call's, in steps. ``apply`` declares them."""
-        sources: dict[str, list[Any]] = defaultdict(list, {"": list(ips)})
+        routes = defaultdict(list)
         for route in pods:
-            sources[route.pod.name].append(route)
-        recipes: dict[str, _Recipe] = {}
+            routes[route.pod.name].append(route)
         self._ends = self._ends if self._ends == self.ends else dict(self.ends)
-        for name in self._parts.keys() - sources.keys():
-            self._dirty.update(self._parts.pop(name).recipes)
-        for name, source in sources.items():
-            before = self._parts.get(name)
-            if before is None or before.source != (source, self._ends):
-                self._parts[name] = self._pod_part(source) if name else self._ip_part(source)
-                self._dirty.update(self._parts[name].recipes, before.recipes if before else ())
-            recipes |= self._parts[name].recipes  # Pods can share an owner
+        for name in self._remote.keys() - routes.keys():
+            self._dirty.update(self._parts.pop(name)[1])
+            del self._remote[name]
+        recipes: _Recipes = {}
+        for name, own in routes.items():
+            recipes |= self._part(name, own, self._pod_recipes)  # Pods can share an owner
             yield
+        recipes |= self._part("/local", list(ips), self._local_recipes)
+        recipes |= self._part("/remote", self._remote_ips(), self._remote_recipes)
         while self._dirty:
             owner = self._dirty.pop()
             if owner not in recipes:
@@ -117,29 +110,41 @@ class EgressFlows:
                 self._undeclared[owner] = list(make(*arguments))
             yield
 
-    def _ip_part(self, ips: list[LocalIP]) -> _Part:
-        keyed = self._distinct([local for local in ips if local.ip.version in self._keyed])
-        recipes: dict[str, _Recipe] = {f"{STATIC}/ip/{local.ip}": (self._flows.ip, local) for local in ips}
-        recipes |= {f"{STATIC}/key/{local.ip}": (self._flows.keyed, local) for local in keyed}
-        return _Part((ips, self._ends), recipes, set())
+    def _part(self, name: str, source: Any, make: Callable[[Any], _Recipes]) -> _Recipes:
+        """Return ``make(source)``. If the source has changed, mark the owners that differ as dirty."""
+        known, recipes = self._parts.get(name, (None, {}))
+        if known != (source, self._ends):
+            before, recipes = recipes, make(source)
+            self._parts[name] = (source, self._ends), recipes
+            self._dirty.update(changed_keys(before, recipes))
+        return recipes
 
-    def _pod_part(self, routes: list[PodEgress]) -> _Part:
-        flows, ends, remote = self._flows, self._ends, remote_ips(routes)
-        recipes: dict[str, _Recipe] = {}
-        for ip in remote:
-            if ends.get(ip) or ip.version not in self._keyed:
-                recipes[f"{STATIC}/remote/{ip}"] = flows.remote, ip, ends.get(ip)
+    def _remote_ips(self) -> set[IPAddress]:
+        return set[IPAddress]().union(*self._remote.values())
+
+    def _local_recipes(self, ips: list[LocalIP]) -> _Recipes:
+        keyed = self._distinct([local for local in ips if local.ip.version in self._keyed])
+        recipes: _Recipes = {f"{STATIC}/ip/{local.ip}": (self._flows.ip, local) for local in ips}
+        return recipes | {f"{STATIC}/key/{local.ip}": (self._flows.keyed, local) for local in keyed}
+
+    def _remote_recipes(self, ips: set[IPAddress]) -> _Recipes:
+        reachable = (ip for ip in ips if ip.version not in self._keyed or self._ends.get(ip))
+        return {f"{STATIC}/remote/{ip}": (self._flows.remote, ip, self._ends.get(ip)) for ip in reachable}
+
+    def _pod_recipes(self, routes: list[PodEgress]) -> _Recipes:
+        flows, ends, name = self._flows, self._ends, routes[0].pod.name
+        self._remote[name] = remote_ips(routes)
+        recipes: _Recipes = {}
         for route in routes:
-            owner = f"{STATIC}/pod/{route.pod.name}/{route.version}"
-            owner += f"/{route.egress}" if route.destination else ""
-            end = ends.get(route.ip) if route.ip else None
+            owner = f"{STATIC}/pod/{name}/{route.version}" + (f"/{route.egress}" if route.destination else "")
+            end = ends.get(route.ip) if route.ip and ends else None
             recipes[owner] = *recipes.get(owner, (self._route_flows,)), (route, end)
             if route.choices:
                 choose = flows.choose, route.choices, {each.ip: ends.get(each.ip) for each in route.choices}
                 recipes[f"{STATIC}/choices/{route.egress}/{route.version}"] = choose
             elif route.egress and not route.ip:
                 recipes[f"{STATIC}/drop"] = list, [flows.drop()]
-        return _Part((routes, self._ends), recipes, remote)
+        return recipes
 
     def _route_flows(self, *routes: tuple[PodEgress, IPAddress | None]) -> list[Flow]:
         return [flow for route, end in routes for flow in self._flows.pod(route, end)]

@@ -91,9 +91,11 @@ class Resolver:
         for ip in sorted(self._dirty_ips, key=self._dirty_ips.__getitem__):
             self._resolve_ip(ip)
             yield
+        alike = defaultdict(list)  # Pods with the same Egresses share most of the work
         for pod in sorted(self._dirty_pods):
-            self._resolve_pod(pod)
-            yield
+            alike[frozenset(self._selecting.get(pod, ()))].append(pod)
+        for names, pods in alike.items():
+            yield from self._resolve_pods(names, pods)
         self._marks_used, self._numbers_used = len(self.marks), len(self.numbers)
 
     def decision(self) -> Decision:
@@ -117,6 +119,8 @@ class Resolver:
         for pod in before.symmetric_difference(self._members.get(name, ())):
             self._selecting[pod] ^= {name}
             self._dirty_pods.add(pod)
+            if not self._selecting[pod]:
+                del self._selecting[pod]
 
     def _read_egress(self, name: str) -> None:
         before, now = self._by_name.get(name, {}), by_address(filter(None, [self._egress(name)]))
@@ -178,14 +182,15 @@ class Resolver:
             self.changed.add(key)
         return self.numbers.get_or_zero(key)
 
-    def _resolve_pod(self, pod: Pod) -> None:
-        self._dirty_pods.discard(pod)
-        if not (names := self._selecting[pod]):
-            del self._selecting[pod]
+    def _resolve_pods(self, names: frozenset[str], pods: list[Pod]) -> Iterator[None]:
+        egresses = [egress for name in names for egress in self._by_name.get(name, {}).values()]
+        for pod in () if egresses else pods:
+            self._dirty_pods.discard(pod)
             self._pod_parts.pop(pod, None)
-            return
-        self._pod_parts[pod] = route_pods(
-            [egress for name in names for egress in self._by_name.get(name, {}).values()],
-            self.node, self._places, self._marked, dict.fromkeys(names, (pod,)), self.interfaces.for_pod,
-            self._cluster.alive, self._cluster.zones, self._number_of,
-        )  # fmt: skip
+        for pod, part in route_pods(
+            egresses, self.node, self._places, self._marked, dict.fromkeys(names, pods),
+            self.interfaces.for_pod, self._cluster.alive, self._cluster.zones, self._number_of,
+        ):  # fmt: skip
+            self._dirty_pods.discard(pod)
+            self._pod_parts[pod] = part
+            yield
