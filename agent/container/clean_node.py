@@ -26,9 +26,11 @@ from agent.features.encryption.ipsec import xfrm
 from agent.features.encryption.wireguard.device import DEVICE as WIREGUARD_LINK
 from agent.features.encryption.wireguard.routing import ROUTING_TABLE as WIREGUARD_TABLE
 from agent.features.proxy.hostroutes import PROTOCOL as SERVICE_ROUTES
+from agent.host import xdp
 from agent.host.files import CHAINED, CONFIGURATIONS, CONFLIST, bin_directories
 from agent.host.firewall import firewalld
 from agent.host.firewall.reconciler import Firewall
+from agent.host.hostrules import HOST_ENDS
 from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.routes import PROTOCOL as POD_ROUTES
 from agent.host.upstream import remove_leftovers
@@ -79,6 +81,9 @@ def remove_network_state(devices: Collection[str]) -> None:
     if "tun" in kinds:
         own.add(USERSPACE_DATAPATH)
     remove_links(own, links)
+    for name, link in links.items():  # the veths of running Pods stay
+        if "xdp" in link and link.get("group") == str(HOST_ENDS):
+            xdp.detach_socket_program(name)
     # Last, so that no packet is forwarded without policies or encryption.
     for family, name in list_tables():
         if name == "antrea-encryption" and WIREGUARD_LINK not in links:

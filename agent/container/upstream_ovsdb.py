@@ -7,6 +7,7 @@ from pathlib import Path
 
 from agent.container.ovsdb_file import Operation, Row, elements, select, transact, update
 from agent.datapath.ovs.ports import (
+    AF_XDP,
     CONTAINER,
     GATEWAY,
     LAYER7_PREFIX,
@@ -56,6 +57,8 @@ def _changes(path: Path) -> Iterator[Operation]:
             yield _delete("Bridge", "ports", port["_uuid"])
         elif kind in (CONTAINER, TRAFFIC_CONTROL):
             yield update("Interface", interfaces[name], ofport_request=["set", []])
+            if interfaces[name]["type"] == AF_XDP:
+                yield update("Interface", interfaces[name], type="", options=["map", []])
             if kind == TRAFFIC_CONTROL and elements(port["tag"]) == UNFLOODED["tag"]:
                 yield update("Port", port, tag=["set", []])
 

@@ -10,6 +10,8 @@ port, and the kernel does the routing and neighbor resolution. Peers see no diff
 - Outbound: a flow sets the source to the Node's IP, and ``accept_local`` lets the kernel forward the packet.
 - Inbound: an ingress rule on the transport device redirects tunnel packets to OVS before local delivery. OVS
   knows the IPs and MACs of all the Node's devices.
+
+With AF_XDP, both directions use a veth pair (``uplink.py``) in place of the internal port.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from typing import Any
 
 from pyroute2 import IPRoute
 
-from agent.datapath import fixed_flows
+from agent.datapath import fixed_flows, uplink
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
@@ -31,11 +33,13 @@ from agent.datapath.openflow.connection import Connection, OpenFlowError
 from agent.datapath.ovs import commands
 from agent.datapath.ovs.bridge import PROTOCOLS, OVSBridge
 from agent.datapath.ovs.database import Database, DatabaseError
+from agent.datapath.ovs.ports import UPLINK_OFPORT
 from agent.datapath.pipeline import unixctl
 from agent.datapath.ports import close_port
 from agent.datapath.repairs import Repairs
 from agent.host.gateway import configure_gateway, link_index, write_settings
 from agent.host.hostrules import UNDERLAY as DEVICE
+from agent.host.hostrules import underlay_device
 from agent.host.hostwatch import HostSubscription
 from agent.host.linkstates import link_states
 from agent.host.netlink import Netlink
@@ -89,6 +93,9 @@ class Underlay:
         self._netlink = netlink
         self._tunnels = Tunnels(tunnel_type, tunnel_port)
         self._table = Table(TABLE)
+        self._kernel_end = underlay_device(node)
+        self._has_uplink = self._kernel_end != DEVICE
+        self._flows = flows(node.transport_ips, has_uplink=self._has_uplink)
         self._addresses: set[IPAddress] = set()  # tunnel endpoints that need their own route
         self._peers: set[IPAddress] = set()  # the subset that are Node IPs
         self._others: set[IPAddress] = set()  # the subset that are Egress IPs
@@ -144,10 +151,16 @@ class Underlay:
     async def run(self) -> None:
         """Run the reconcile loop, and repair the bridge's flows, until cancelled."""
         await self._netlink.watch.start()
-        socket, wanted = self._bridge.management_socket, flows(self._node.transport_ips)
+        socket = self._bridge.management_socket
+        if self._has_uplink:
+            self._database.subscribe(self._check_uplink)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._loop.run())
-            group.create_task(fixed_flows.keep_installed(socket, wanted, self.repairs))
+            group.create_task(fixed_flows.keep_installed(socket, self._flows, self.repairs))
+
+    def _check_uplink(self) -> None:
+        if (port := self._bridge.port(uplink.PORT)) is None or port.ofport != UPLINK_OFPORT:
+            self._loop.trigger()
 
     async def _sync(self) -> None:
         if not await self.reconcile():
@@ -164,6 +177,8 @@ class Underlay:
                 await self._table.replace(self._rules(devices))
                 await self._configure_vswitchd(wanted)
                 await self._remove_routes()
+                if not self._has_uplink:
+                    await uplink.remove_uplink(self._bridge, self._netlink)
             except _REFUSALS as error:
                 problem = str(error) or type(error).__name__
             if problem is not None and problem != self.problem:
@@ -179,7 +194,8 @@ class Underlay:
     def _find_devices(self, ipr: IPRoute) -> dict[str, int]:
         """Return the transport devices' MTUs by name. Runs in the netlink thread. Raises LookupError."""
         found = transport_devices(ipr, self._node.transport_ips, link_index(ipr, self._node.gateway_name))
-        self._host.links = frozenset((*found.values(), *ipr.link_lookup(ifname=DEVICE)))
+        own = link_states([DEVICE, uplink.PORT, uplink.KERNEL_END]).values()
+        self._host.links = frozenset((*found.values(), *(link.ifindex for link in own)))
         if missing := [str(ip) for ip in self._node.transport_ips if ip.version not in found]:
             raise LookupError(f"no network device has the node's address {' or '.join(missing)}")
         devices = {}
@@ -203,12 +219,15 @@ class Underlay:
         await self._database.transact(commands.ensure_bridge(DEVICE, bridge))
         await self._database.transact(commands.ensure_port(DEVICE, DEVICE, port, {}))
         await self._bridge.wait_ofport(DEVICE)
+        if self._has_uplink:
+            await uplink.ensure_uplink(self._bridge, self._netlink, MAC, mtu)
         await self._netlink.run(lambda ipr: self._configure(ipr, mtu))
 
     def _configure(self, ipr: IPRoute, mtu: int) -> None:
         link_index(ipr, DEVICE)  # raises if the device does not exist yet
         settings = {
-            f"net/ipv{version}/conf/{DEVICE}/{key}": value
+            f"net/ipv{version}/conf/{device}/{key}": value
+            for device in {DEVICE, self._kernel_end}
             for version in self._versions
             for key, value in _SYSCTLS[version]
         }
@@ -216,6 +235,11 @@ class Underlay:
             raise OSError("; ".join(problems.values()))
         self._host.settings = settings  # systemd-sysctl overwrites them, also when the device is new
         configure_gateway(ipr, DEVICE, [end for version in self._versions for end in ENDS[version]], mtu)
+        if self._has_uplink:  # rp_filter drops all packets of a device without an IPv4 address
+            address = [ipaddress.ip_interface(ENDS[4][1].ip)] if 4 in self._versions else []
+            index = configure_gateway(ipr, self._kernel_end, address, mtu)
+            if index not in self._host.links:  # watch the new pair
+                self._host.notify()
 
     @property
     def _versions(self) -> list[int]:
@@ -228,7 +252,9 @@ class Underlay:
             f"{'ip' if ip.version == 4 else 'ip6'} saddr {ip} {_tunnel_match(udp_port)}"
             for ip, udp_port in self._inbound
         )
-        rules = "".join(f'    fib daddr type local {match} fwd to "{DEVICE}"\n' for match in matches)
+        rules = "".join(
+            f'    fib daddr type local {match} fwd to "{self._kernel_end}"\n' for match in matches
+        )
         return "".join(
             f"  chain ingress{number} {{\n"
             f'    type filter hook ingress device "{device}" priority 0; policy accept;\n'
@@ -250,7 +276,7 @@ class Underlay:
             raise unixctl.UnixctlError(f"no vswitchd runs in {self._database.run_dir}")
         connection = await Connection.open(self._bridge.management_socket)
         try:
-            await fixed_flows.install(connection, flows(self._node.transport_ips))
+            await fixed_flows.install(connection, self._flows)
         finally:
             await connection.close()
         for version in self._versions:
@@ -284,19 +310,23 @@ def _tunnel_match(udp_port: int) -> str:
     return f"udp dport {udp_port}" if udp_port else "meta l4proto gre"
 
 
-def flows(node_ips: Iterable[IPAddress]) -> list[Flow]:
-    """Return the underlay bridge's flows, which send packets back out of its only port. Outbound tunnel
-    packets are addressed to the bridge's MAC; inbound ones to another device's.
+def flows(node_ips: Iterable[IPAddress], *, has_uplink: bool = False) -> list[Flow]:
+    """Return the underlay bridge's flows, which send packets back out of its only port, or between that and
+    the uplink. Outbound tunnel packets are addressed to the bridge's MAC; inbound ones to another device's.
     """
     back = a.output(a.IN_PORT)
+    out = a.output(UPLINK_OFPORT) if has_uplink else back
     found = [Flow.of(0, 30, m.match(m.arp()), a.instructions(back))]
     found += [Flow.of(0, 30, m.match(m.icmp(kind, version=6)), a.instructions(back)) for kind in (135, 136)]
     for ip in node_ips:
         source = f.IPV4_SRC if ip.version == 4 else f.IPV6_SRC
         leaving = m.match(m.dl_dst(MAC), m.ip(ip.version))
-        found.append(Flow.of(0, 20, leaving, a.instructions(a.set_address(source, ip), back)))
+        found.append(Flow.of(0, 20, leaving, a.instructions(a.set_address(source, ip), out)))
         unicast = m.masked(f.ETH_DST, 0, 1 << 40)
         found.append(Flow.of(0, 10, m.match(unicast, m.ip(ip.version)), a.instructions(back)))
+        if has_uplink:
+            arriving = m.match(m.in_port(UPLINK_OFPORT), unicast, m.ip(ip.version))
+            found.append(Flow.of(0, 40, arriving, a.instructions(a.output(a.LOCAL))))
     return found
 
 
@@ -307,4 +337,5 @@ async def remove_underlay(database: Database) -> None:
     if database.find("Bridge", DEVICE) is not None:
         # Delete the table first: the bridge is its only record, and a leftover table drops tunnel packets.
         await Table(TABLE).remove()
+        await asyncio.to_thread(uplink.delete_pair)
         await database.transact(commands.delete_bridge(DEVICE))

@@ -27,7 +27,7 @@ from agent.host.nft import NftError, Table
 from agent.host.nft_drops import DISCARD_COPY, drop
 from agent.host.proberules import probe_chains
 from agent.host.tunnelrules import guard_chains, notrack_chains
-from agent.net.model import IPNetwork, NodeConfig, RemoteNode
+from agent.net.model import Acceleration, IPNetwork, NodeConfig, RemoteNode, TunnelUse
 from agent.net.tunnels import source_nat
 from agent.net.wellknown import HOST_LOCAL_TTL, MASQUERADED_TTL, UNTRACKED_MAC
 from apis.antrea.drops import DropReason
@@ -38,6 +38,7 @@ logger = log.get(__name__)
 TABLE = "inet antrea"
 HOST_LOCAL_MARK = 0x80000000
 UNDERLAY = "antrea-underlay"
+UNDERLAY_UPLINK = "antrea-xdp-k"  # the kernel's end of agent.datapath.uplink
 HOST_ENDS = 0x616E  # the link group of the pods' host ends
 
 
@@ -90,6 +91,12 @@ class HostRules:
         else:
             lost.append("connections that the node masquerades to its pods skip ingress policies")
         return ", and ".join(lost)
+
+
+def underlay_device(config: NodeConfig) -> str:
+    """Return the device through which the userspace datapath's tunnel packets enter and leave the kernel."""
+    has_uplink = config.acceleration is Acceleration.AF_XDP and config.tunnel_use is TunnelUse.PODS
+    return UNDERLAY_UPLINK if has_uplink else UNDERLAY
 
 
 def _order(cidr: IPNetwork) -> tuple[int, int, int]:
@@ -174,7 +181,7 @@ def chains(config: NodeConfig, peer_cidrs: Iterable[IPNetwork], track_tunnels: b
             "  chain pods {",
             "    type filter hook prerouting priority -450; policy accept;",
             f"    iifgroup {HOST_ENDS} {DISCARD_COPY}",
-            f'    iifname "{UNDERLAY}" notrack',
+            f'    iifname "{underlay_device(config)}" notrack',
             "  }",
             *_label_origin(config),
         ]

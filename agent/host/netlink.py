@@ -87,16 +87,20 @@ def _perform(job: Callable[[], Any], netns: str | None) -> Any:
 @contextmanager
 def entered(netns: str) -> Iterator[None]:
     """Move the netlink thread from the Node's namespace into another. Raises NetworkNamespaceGone."""
+    move_to_namespace(netns)
+    try:
+        yield
+    finally:
+        _setns(_thread.home)
+
+
+def move_to_namespace(netns: str) -> None:
+    """Move the calling thread into a network namespace. Raises NetworkNamespaceGone."""
     fd = open_namespace(netns)
     try:
-        try:
-            _setns(fd)
-        except OSError as error:  # a mount point left behind without its namespace is a plain file
-            raise NetworkNamespaceGone(f"{netns} is no network namespace (any more).") from error
-        try:
-            yield
-        finally:
-            _setns(_thread.home)
+        _setns(fd)
+    except OSError as error:  # a mount point left behind without its namespace is a plain file
+        raise NetworkNamespaceGone(f"{netns} is no network namespace (any more).") from error
     finally:
         os.close(fd)
 

@@ -34,7 +34,7 @@ Row = dict[str, Any]
 """The watched columns of one row: sets are lists, maps are dicts, references are UUIDs, plus ``_uuid``."""
 
 COLUMNS: Mapping[str, tuple[str, ...]] = {
-    "Open_vSwitch": ("bridges", "datapaths", "external_ids", "other_config", "ovs_version"),
+    "Open_vSwitch": ("bridges", "datapaths", "external_ids", "iface_types", "other_config", "ovs_version"),
     "Datapath": ("ct_zones",),
     "CT_Zone": ("timeout_policy",),
     "CT_Timeout_Policy": ("timeouts",),

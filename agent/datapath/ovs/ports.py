@@ -17,6 +17,7 @@ TUNNEL = "tunnel"
 TRAFFIC_CONTROL = "traffic-control"
 SECONDARY = "secondary"  # the bridge for secondary networks, and its ports
 LIVENESS = "liveness"  # the port by which OVS knows whether the agent runs
+AF_XDP = "afxdp"  # the type of an Interface
 LAYER7_PREFIX = "antrea-l7-"  # of Suricata's ports, which have the type TRAFFIC_CONTROL too
 # Port columns that exclude a port from the flooding of ARP and neighbor discovery, which stays in VLAN 0.
 # Unlike no-flood, they apply from the port's creation and survive OVS restarts. No packet is tagged.

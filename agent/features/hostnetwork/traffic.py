@@ -10,7 +10,7 @@ from agent.core.nodepolicies.exceptions import exempt_ports
 from agent.core.nodes.objects import NodeFacts
 from agent.host.firewall.allowed import Allowed, Port, covering_cidrs
 from agent.host.firewall.verdicts import Packet
-from agent.host.hostrules import UNDERLAY
+from agent.host.hostrules import underlay_device
 from agent.host.tunnelrules import can_skip_conntrack
 from agent.net.model import IPAddress, NodeConfig, TunnelUse
 from agent.net.wellknown import GOSSIP_PORT
@@ -30,7 +30,7 @@ def allowed_traffic(settings: Settings, node: NodeConfig, peers: Sequence[NodeFa
     addresses = [ip for peer in peers or () for ip in (*peer.transport_ips, *peer.node_ips)]
     return Allowed(
         versions=tuple(sorted({ip.version for ip in (*node.gateway_ips, *node.transport_ips)})),
-        devices=(node.gateway_name, UNDERLAY)
+        devices=(node.gateway_name, underlay_device(node))
         if tunnels and node.userspace_datapath
         else (node.gateway_name,),
         ports=tuple(Port(*port, port in nodes_only) for port in sorted(ports | nodes_only)),
@@ -56,6 +56,6 @@ def sample_packets(node: NodeConfig, peer: NodeFacts | None, pods: Iterable[IPAd
         return
     hook, device, sources = "input", "", peer.transport_ips
     if node.userspace_datapath:  # it takes incoming packets before the firewall sees them
-        hook, device, sources = "forward", UNDERLAY, node.transport_ips
+        hook, device, sources = "forward", underlay_device(node), node.transport_ips
     for ip in sources[:1]:
         yield Packet(hook, ip, device, tunnels.protocol, tunnels.port)

@@ -18,7 +18,7 @@ from agent.core.interfaces import InterfaceStore
 from agent.core.providers import FileUploadProvider
 from agent.features.packetcapture import files, filters, recorder
 from agent.features.packetcapture.recorder import Job, Outcome, Progress
-from agent.net.model import IPAddress
+from agent.net.model import Acceleration, IPAddress
 from apis.antrea.packetcaptures import (
     COMPLETE,
     FILE_SERVER_SECRET,
@@ -137,8 +137,11 @@ class Capture:
             self.progress.outcome = Outcome.DEVICE_GONE
             return
         source, destination = await self._address(spec.source), await self._address(spec.destination)
+        # AF_XDP bypasses the packet sockets of the host's end, and a port can get it during the capture.
+        netns = interface.netns if self._using.settings.config.acceleration is Acceleration.AF_XDP else ""
         job = Job(
-            device=interface.name,
+            device=interface.ifname if netns else interface.name,
+            netns=netns,
             label=str(pod),
             expression=filters.expression(spec, source, destination),
             path=str(self.path),

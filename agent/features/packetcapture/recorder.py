@@ -43,6 +43,7 @@ class Job(msgspec.Struct):
     number: int
     timeout: float
     max_bytes: int
+    netns: str = ""  # if set, ``device`` is the Pod's own end in this network namespace
 
 
 class Outcome(enum.Enum):
@@ -65,8 +66,7 @@ def record(job: Job) -> Iterator[Progress]:
     """Capture packets, and yield the progress at intervals. The last value has the outcome."""
     progress = Progress()
     try:
-        # Protocol 0 receives nothing until bind, so no unfiltered packet is queued.
-        with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as sock, io.FileIO(job.path, "x") as file:
+        with _open_socket(job.netns) as sock, io.FileIO(job.path, "x") as file:
             _listen(sock, job)
             yield from _Recorder(job, sock, file, progress).run()
     except OSError as error:
@@ -75,6 +75,18 @@ def record(job: Job) -> Iterator[Progress]:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             progress.error += "; free disk space on the Node or delete other captures"
     yield progress
+
+
+def _open_socket(netns: str) -> socket.socket:
+    if netns:
+        from agent.host.netlink import NetworkNamespaceGone, move_to_namespace  # slow to import
+
+        try:
+            move_to_namespace(netns)
+        except NetworkNamespaceGone as error:
+            raise OSError(errno.ENODEV, str(error)) from error
+    # Protocol 0 receives nothing until bind, so no unfiltered packet is queued.
+    return socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
 
 
 def _listen(sock: socket.socket, job: Job) -> None:
@@ -151,7 +163,8 @@ class _Recorder:
                 seconds, nanoseconds = _TIMESPEC.unpack(value)
             elif kind == _SO_RXQ_OVFL:  # all drops before this packet
                 self._progress.dropped = int.from_bytes(value, sys.byteorder)
-        inbound = address[2] == socket.PACKET_OUTGOING  # the host's end sends what the Pod receives
+        # The host's end sends what the Pod receives.
+        inbound = (address[2] == socket.PACKET_OUTGOING) != bool(self._job.netns)
         return pcapng.packet(self._buffer[:length], length, seconds * 10**9 + nanoseconds, inbound)
 
     def _write(self, blocks: list[bytes]) -> None:

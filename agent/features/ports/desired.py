@@ -51,7 +51,8 @@ class DesiredPort(NamedTuple):
             )
         # CNI ADD requests no number, and upstream's agent writes other external_ids.
         recorded = ports.pod_interface(port)
-        return not port.type and recorded is not None and replace(recorded, ofport=self.ofport) == self.pod
+        has_type = port.type in ("", ports.AF_XDP)  # features/afxdp chooses between them
+        return has_type and recorded is not None and replace(recorded, ofport=self.ofport) == self.pod
 
 
 def node_ports(agent: Agent) -> Iterator[DesiredPort]:
