@@ -107,7 +107,7 @@ async def run(arguments: argparse.Namespace) -> None:
     def doom() -> None:
         moment, _, step = (directory / "die").read_text().partition(":")
         holder: dict[str, Any] = {
-            "allocate": ipam,
+            "allocate_each": ipam,
             "create_pair": veth,
             "configure_pod_end": veth,
             "add_pod_port": bridge,

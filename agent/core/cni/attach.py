@@ -18,12 +18,13 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import TypeVar
 
+from agent.core.cni.allocations import AllocationQueue
 from agent.core.cni.announce import announce
 from agent.core.cni.check import check
 from agent.core.cni.dependencies import AddressConnections, CNIDependencies, Committer, PodFlows, PoolIPAM
 from agent.core.cni.detach import Detacher
 from agent.core.cni.errors import CONFIG_INTERFACE_FAILURE, IPAM_FAILURE, TRY_AGAIN_LATER, CNIError
-from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress
+from agent.core.cni.ipam import HostLocalIPAM, NoFreeAddress, Owner
 from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.naming import host_interface_name
@@ -79,6 +80,7 @@ class PodAttacher:
         self._parts = CNIDependencies(
             node, bridge, interfaces, ipam, netlink, connectivity, programmer, pools, connections
         )
+        self._allocations = AllocationQueue(ipam, lambda: claims.preferred() if claims else ())
         self._detacher = Detacher(self._parts)
         self._inheritance = InterfaceRecovery(self._parts, self._detacher)
         self._readiness = readiness
@@ -117,11 +119,8 @@ class PodAttacher:
         ):
             ip, subnet = found
             return await self._or_undone(request, self._connect(request, (ip,), subnet))
-        preferred = self._claims.preferred() if self._claims else ()
         try:
-            addresses = await asyncio.to_thread(
-                self._parts.ipam.allocate, request.container_id, request.ifname, preferred
-            )
+            addresses = await self._allocations.allocate(Owner(request.container_id, request.ifname))
         except (NoFreeAddress, OSError) as error:
             raise CNIError(
                 IPAM_FAILURE, f"No address for {request.namespace}/{request.pod}: {error}"

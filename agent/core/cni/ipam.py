@@ -113,24 +113,25 @@ class HostLocalIPAM:
         """Allocate one address from each CIDR, if possible from ``preferred``. Idempotent for the same
         interface. Raises NoFreeAddress or OSError after rolling back.
         """
-        owner = Owner(container_id, ifname)
-        taken: list[IPAddress] = []
         with self._locked():
             self._find_other_pods()
-            present = {ip for ip, other in self._reserved.items() if other == owner}
-            addresses = []
-            try:
-                for span in self._ranges:
-                    ip = next((ip for ip in present if ip in span.cidr), None)
-                    if ip is None:
-                        ip = self._reserve(span, owner, preferred)
-                        taken.append(ip)
-                    addresses.append(ip)
-            except (NoFreeAddress, OSError):
-                for ip in taken:
-                    self._free(ip)
-                raise
-            return tuple(addresses)
+            return self._allocate(Owner(container_id, ifname), preferred)
+
+    def allocate_each(
+        self, owners: Sequence[Owner], preferred: Collection[str] = ()
+    ) -> list[tuple[IPAddress, ...] | Exception]:
+        """Return the result or the error of ``allocate`` for each owner. Raises OSError."""
+        outcomes: list[tuple[IPAddress, ...] | Exception] = []
+        with self._locked():
+            self._find_other_pods()
+            for owner in owners:
+                try:
+                    outcomes.append(self._allocate(owner, preferred))
+                except (NoFreeAddress, OSError) as error:
+                    outcomes.append(error)
+            if any(isinstance(each, OSError) for each in outcomes):
+                self._load()  # a failed write may mean that the directory has changed
+        return outcomes
 
     def release(self, container_id: str, ifname: str = "eth0") -> tuple[IPAddress, ...]:
         """Release and return the interface's addresses, if any. Raises OSError."""
@@ -215,6 +216,22 @@ class HostLocalIPAM:
     def _remove_leftovers(self) -> None:
         for path in self.directory.glob(".new-*"):
             path.unlink(missing_ok=True)
+
+    def _allocate(self, owner: Owner, preferred: Collection[str]) -> tuple[IPAddress, ...]:
+        present = {ip for ip, other in self._reserved.items() if other == owner}
+        addresses, taken = [], []
+        try:
+            for span in self._ranges:
+                ip = next((ip for ip in present if ip in span.cidr), None)
+                if ip is None:
+                    ip = self._reserve(span, owner, preferred)
+                    taken.append(ip)
+                addresses.append(ip)
+        except (NoFreeAddress, OSError):
+            for ip in taken:
+                self._free(ip)
+            raise
+        return tuple(addresses)
 
     def _reserve(self, span: _Range, owner: Owner, preferred: Collection[str]) -> IPAddress:
         ip = self._choose(span, preferred)

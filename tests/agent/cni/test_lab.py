@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import itertools
 import json
 import os
 import random
@@ -304,6 +305,22 @@ def test_a_pod_with_an_eth0_of_its_own_is_refused_and_left_alone(node: Node) -> 
     assert "eth0" in namespace.run("ip", "link")
 
 
+def test_burst_with_one_bad_pod(dual_stack_node: Node) -> None:
+    node, pods = dual_stack_node, [f"p{number}" for number in range(12)]
+    for pod in pods:
+        node.namespace(pod)
+    node.namespace("odd").run("ip", "link", "add", "eth0", "type", "bridge")
+    with ThreadPoolExecutor(len(pods) + 1) as threads:
+        bad = threads.submit(node.cni, "ADD", "odd")
+        results = list(threads.map(node.add, pods))
+        assert bad.result()[1]["code"] == 102
+        assert (len(node.ports()), len(node.reserved())) == (len(pods), 2 * len(pods))
+        for pod, version in itertools.product(pods[1:], (4, 6)):
+            assert node.ping(pod, node.address(results[0], version))
+        list(threads.map(node.delete, pods))
+    assert node.is_clean()
+
+
 def test_an_agent_that_restarts_sends_nothing_and_pods_go_on(node: Node) -> None:
     first, second = node.add("web-0"), node.add("cli-0")
     node.restart_agent()
@@ -415,7 +432,15 @@ def test_sigterm_ends_the_agent_with_a_request_under_way(node: Node) -> None:
     assert (status, error["code"]) == (1, 11)
 
 
-ADD_STEPS = ["allocate", "create_pair", "configure_pod_end", "add_pod_port", "add", "install_pod", "commit"]
+ADD_STEPS = [
+    "allocate_each",
+    "create_pair",
+    "configure_pod_end",
+    "add_pod_port",
+    "add",
+    "install_pod",
+    "commit",
+]
 DEL_STEPS = ["uninstall_pod", "commit", "delete_port", "delete", "release"]
 
 
