@@ -122,16 +122,32 @@ async def test_the_refusal_of_an_unannounced_claim_does_not_decide_the_announced
     assert not await node.may_prune()
 
 
-async def test_an_address_that_is_taken_during_a_write_is_not_stored_as_fresh(node, tmp_path):
+@pytest.mark.parametrize("save", [FreshList.save, lambda fresh: fresh.save_without(["10.10.0.9"])])
+async def test_an_address_that_is_taken_during_a_write_is_not_stored_as_fresh(node, tmp_path, save):
     fresh = FreshList(tmp_path, node.ipam, node.channel, lambda: 0)
     await fresh.restore()
     fresh.addresses.add("10.10.0.9")
     writing = asyncio.create_task(fresh.save())
     await asyncio.sleep(0)
     assert fresh.take(["10.10.0.9"])
-    await fresh.save()
-    await writing
+    await save(fresh)
+    assert writing.done()
     assert json.loads((tmp_path / "fresh-addresses.json").read_text())["items"] == []
+
+
+async def test_a_new_pod_does_not_wait_for_the_addresses_of_later_ones(node, tmp_path):
+    file = StateFile(tmp_path / "fresh-addresses.json", str)
+    ips = first, second, later = "10.10.0.7", "10.10.0.8", "10.10.0.9"
+    await file.save(lambda: list(ips))
+    fresh = FreshList(tmp_path, node.ipam, node.channel, lambda: 0)
+    await fresh.restore()
+    fresh.take([first, second])
+    await fresh.save_without([first])
+    fresh.take([later])
+    await fresh.save_without([second])
+    assert await file.load() == [later]
+    await fresh.save_without([later])
+    assert await file.load() == []
 
 
 async def test_an_address_leaves_the_stored_list_before_it_is_announced(tmp_path):

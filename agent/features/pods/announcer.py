@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from functools import cached_property
 
 import msgspec
 
@@ -39,7 +40,7 @@ class _Meta(IdentityMeta):
     annotations: _Annotations | None = None
 
 
-class _Pod(msgspec.Struct):
+class _Pod(msgspec.Struct, dict=True):
     metadata: _Meta
     status: PodStatus = msgspec.field(default_factory=PodStatus)
 
@@ -47,8 +48,13 @@ class _Pod(msgspec.Struct):
     def version(self) -> int:
         return version_of(self.metadata.resource_version)
 
+    @cached_property
+    def addresses(self) -> frozenset[str]:
+        """Cached, because each new Pod is compared with all others."""
+        return frozenset(current_addresses(self.status))
+
     def has(self, ips: tuple[str, ...]) -> bool:
-        return set(current_addresses(self.status)) == set(ips)
+        return self.addresses == set(ips)
 
     def runs_in(self, sandbox: Sandbox) -> bool:
         if is_static(sandbox.uid) and self.metadata.annotations is not None:
@@ -78,7 +84,7 @@ def announced_addresses(interface: PodInterface) -> tuple[str, ...]:
 class Announcer:
     """``wanted`` returns whether the controller reads announcements. ``on_result`` follows each attempt.
 
-    ``prepare`` runs before a sandbox's addresses are first written, and may raise OSError.
+    ``prepare`` gets a sandbox's addresses before they are first written, and may raise OSError.
     """
 
     def __init__(
@@ -86,7 +92,7 @@ class Announcer:
         kube: RestClient,
         wanted: Callable[[], bool],
         on_result: Callable[[Sandbox], None],
-        prepare: Callable[[], Awaitable[None]],
+        prepare: Callable[[tuple[str, ...]], Awaitable[None]],
     ) -> None:
         self._kube = kube
         self._wanted = wanted
@@ -148,9 +154,9 @@ class Announcer:
         if pod.version < sandbox.version or not (announced or self._wanted()):
             return
         if not sandbox.version:
-            await self._prepare()
+            await self._prepare(sandbox.ips)
         for other_key, other in list(self.pods.objects.items()) if not sandbox.version else ():
-            if other_key != key and not set(sandbox.ips).isdisjoint(current_addresses(other.status)):
+            if other_key != key and not other.addresses.isdisjoint(sandbox.ips):
                 await self._write(other_key, other)
         if sandbox.is_new or not pod.has(sandbox.ips):
             pod = await self._write(key, pod)
@@ -168,7 +174,7 @@ class Announcer:
             sandbox = self._sandboxes.get(key)
             ips = sandbox.ips if sandbox is not None and pod.runs_in(sandbox) else ()
             for _ in range(2):  # the first response can show addresses that the watch has not delivered
-                earlier = {*reported_addresses(pod.status), *current_addresses(pod.status)}
+                earlier = {*reported_addresses(pod.status), *pod.addresses}
                 condition = Announcement(ips, () if is_reported else tuple(sorted(earlier))).condition()
                 metadata = {"uid": pod.metadata.uid} if pod.metadata.uid else {}
                 body = {"metadata": metadata, "status": {"conditions": [condition]}}

@@ -57,7 +57,7 @@ class PodClaims:
             agent.settings.run_dir, ipam, self._channel, lambda: self._announcer.last_version
         )
         self._announcer: Announcer = Announcer(
-            agent.kube, lambda: self._channel.supported, self._on_announced, self._fresh.save
+            agent.kube, lambda: self._channel.supported, self._on_announced, self._fresh.save_without
         )
         self._file = StateFile(agent.settings.run_dir / "held-pods.json", HeldPod)
         self._open: dict[str, HeldPod] = {}  # by container
@@ -167,7 +167,7 @@ class PodClaims:
             return
         sandbox = self._take(interface)
         try:
-            await self._fresh.save()
+            await self._fresh.save_without(sandbox.ips)
             if not offline and self._channel.supported:
                 await self._claim(interface, sandbox)
         except TimeoutError:

@@ -7,7 +7,7 @@ no hold for a Node about which the controller knows nothing.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 
 from agent.core.cni.ipam import HostLocalIPAM
@@ -33,7 +33,7 @@ class FreshList:
         self._channel = channel
         self._version = version
         self.addresses: set[str] = set()
-        self._saved: set[str] = set()
+        self._saved: set[str] = set()  # in the file, or in a write that has begun
         self._saving = asyncio.Lock()
         self._number = 0  # of the last query
         self._taken: set[str] = set()  # since that query, whose response is outdated for them
@@ -63,14 +63,26 @@ class FreshList:
 
     async def save(self) -> None:
         """Store the list. If that fails, delete the outdated one. Raises OSError if that fails too."""
-        async with self._saving:  # a write in progress may have an address that was taken since
-            if self._saved == self.addresses:
-                return
-            try:
-                self._saved = set(await self._file.save(lambda: sorted(self.addresses)))
-            except OSError:
-                await asyncio.to_thread(self._file.path.unlink, missing_ok=True)
-                self._saved = set()
+        async with self._saving:
+            if self._saved != self.addresses:
+                await self._write()
+
+    async def save_without(self, taken: Collection[str]) -> None:
+        """Like ``save``, but only if the file may list one of these addresses. New Pods share a write."""
+        if not self._saved.isdisjoint(taken):
+            async with self._saving:
+                if not self._saved.isdisjoint(taken):
+                    await self._write()
+
+    async def _write(self) -> None:
+        current = set(self.addresses)
+        self._saved |= current
+        try:
+            await self._file.save(lambda: sorted(current))
+            self._saved = current
+        except OSError:
+            await asyncio.to_thread(self._file.path.unlink, missing_ok=True)
+            self._saved = set()
 
     def _on_message(self, message: object) -> None:
         if isinstance(message, FreshAddresses) and message.number == self._number:
