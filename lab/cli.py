@@ -84,7 +84,7 @@ def feature_gates(text: str) -> dict[str, bool]:
 @click.option(
     "--acceleration",
     type=click.Choice([mode.value for mode in Acceleration]),
-    help="Speed up the userspace datapath. This needs Open vSwitch 3.5 or newer.",
+    help="Speed up the userspace datapath; segmentationOffload needs Open vSwitch 3.5.",
 )
 @click.option(
     "--traffic-mode",

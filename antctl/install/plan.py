@@ -30,6 +30,9 @@ from antctl.kube.client import (
 from antctl.kube.merge import merge
 from runtime.version import VERSION
 
+# The memory request of antrea-ovs with AF_XDP. The Helm chart computes the same.
+OVS_MIB, AFXDP_PORT_MIB, AFXDP_UPLINKS = 128, 84, 2
+
 
 def build(
     image: str,
@@ -67,6 +70,11 @@ def build(
     files = objects[CONFIG]["data"] = settings.data()
     objects[CONFIG]["metadata"]["annotations"] = {versions.ANNOTATION: VERSION, HOSTS: hosts.to_json()}
     platforms.configure_agent(hosts.platform, settings, objects[AGENT]["spec"]["template"]["spec"])
+    if settings.get("ovsAcceleration") == "afxdp":
+        ports = settings.effective("afxdpMaxPods") + AFXDP_UPLINKS
+        containers(objects[OVS])[0]["resources"]["requests"]["memory"] = (
+            f"{OVS_MIB + AFXDP_PORT_MIB * ports}Mi"
+        )
     if AGGREGATOR_CONFIG in objects:
         objects[AGGREGATOR_CONFIG]["data"] |= existing.get(AGGREGATOR_CONFIG, {}).get("data", {})
     configuration = {

@@ -285,7 +285,12 @@ def choose_datapath(settings: Settings, reports: Reports, progress: Progress, is
     reason = f"the kernel module openvswitch is missing on {abbreviate(missing)}"
     if settings.get("ovsDatapathType") or not is_new:
         raise CommandError(f"{reason}: install it, or use --set ovsDatapathType=netdev")
-    progress(f"Using the userspace datapath, because {reason}")
+    progress(
+        f"Warning: using the userspace datapath, because {reason}. Its throughput is about 3% of a Linux "
+        "bridge's, and Pod traffic pauses when Open vSwitch restarts. Install the module for full speed, or "
+        "speed it up with --set ovsDatapathType=netdev --set ovsAcceleration=segmentationOffload (or afxdp). "
+        "See docs/operations/userspace-datapath.md."
+    )
     settings.set("ovsDatapathType", "netdev")
 
 

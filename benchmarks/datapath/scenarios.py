@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import statistics
 from collections.abc import Callable, Sequence
 
 from benchmarks import common
@@ -89,18 +88,11 @@ class Bench:
         return row
 
     def _compare(self, unit: str, ours: TrafficPath, baseline: TrafficPath) -> common.Row:
-        """Return the median rates, and the median and range of the ratios within each turn."""
         rates: dict[TrafficPath, list[float]] = {ours: [], baseline: []}
         for turn in range(self._repeat):
             for path in (ours, baseline) if turn % 2 else (baseline, ours):
                 rates[path].append(RATES[unit](path))
-        ratios = [own / other for own, other in zip(rates[ours], rates[baseline], strict=True)]
-        return {
-            unit: statistics.median(rates[ours]),
-            f"baseline {unit}": statistics.median(rates[baseline]),
-            f"{unit} ratio": statistics.median(ratios),
-            f"{unit} ratio range": f"{min(ratios):.2f}–{max(ratios):.2f}",
-        }
+        return traffic.summary(unit, rates[ours], rates[baseline])
 
 
 def _counts(counters: Counters, path: TrafficPath) -> dict[str, float]:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import statistics
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 from benchmarks import common
 from benchmarks.datapath.network import (
@@ -50,8 +52,16 @@ def serving(network: Network) -> Iterator[None]:
     """Run the servers, and check that each path takes the intended route."""
     # Two paths end at this Pod, and the TIME_WAIT sockets of one would delay the connections of the other.
     network.remote.run("sh", "-c", "echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets")
+    with servers((network.local, network.remote, network.outside)):
+        for name in network.paths:
+            _check_route(network, name)
+        yield
+
+
+@contextmanager
+def servers(hosts: Iterable[Host]) -> Iterator[None]:
     with ExitStack() as stack:
-        for host in (network.local, network.remote, network.outside):
+        for host in hosts:
             directory = stack.enter_context(tempfile.TemporaryDirectory())
             Path(directory, "nginx.conf").write_text(_NGINX)
             for argv in (
@@ -62,8 +72,6 @@ def serving(network: Network) -> Iterator[None]:
                     subprocess.Popen(host.command(*argv), stdout=subprocess.DEVNULL)
                 )
                 stack.callback(process.kill)
-        for name in network.paths:
-            _check_route(network, name)
         yield
 
 
@@ -104,8 +112,19 @@ def _wait_for_iperf(server: Host) -> None:
     wait_until(lambda: server.run("ss", "-Hltn", f"sport = {IPERF_PORT}"), "iperf3 listens", timeout=120)
 
 
+class Stream(NamedTuple):
+    megabits: float  # that the server has received
+    rate: float  # in Mbit/s
+    processor_seconds: float  # of both ends
+
+
 def throughput(path: TrafficPath) -> float:
     """Return the Mbit/s that the server receives on one TCP connection. Raises RuntimeError."""
+    return stream(path).rate
+
+
+def stream(path: TrafficPath) -> Stream:
+    """Send as much as possible on one TCP connection. Raises RuntimeError."""
     _wait_for_iperf(path.server)
     options = ("--json", "--get-server-output", common.size("--time=1", smoke="--bytes=10M"))
     report = json.loads(
@@ -116,4 +135,17 @@ def throughput(path: TrafficPath) -> float:
     (seen,) = report["server_output_json"]["start"]["connected"]
     if (seen["remote_host"], seen["local_host"]) != (path.source, path.server.ip):
         raise RuntimeError(f"iperf3 saw unexpected addresses on {path}: {seen}")
-    return float(report["end"]["sum_received"]["bits_per_second"]) / 1e6
+    received, usage = report["end"]["sum_received"], report["end"]["cpu_utilization_percent"]
+    seconds = (usage["host_total"] + usage["remote_total"]) / 100 * received["seconds"]
+    return Stream(received["bytes"] * 8 / 1e6, received["bits_per_second"] / 1e6, seconds)
+
+
+def summary(unit: str, ours: Sequence[float], baseline: Sequence[float]) -> common.Row:
+    """Return the median rates, and the median and range of the ratios within each turn."""
+    ratios = [own / other for own, other in zip(ours, baseline, strict=True)]
+    return {
+        unit: statistics.median(ours),
+        f"baseline {unit}": statistics.median(baseline),
+        f"{unit} ratio": statistics.median(ratios),
+        f"{unit} ratio range": f"{min(ratios):.2f}–{max(ratios):.2f}",
+    }

@@ -32,7 +32,13 @@ AGENT, CONTROLLER = "antrea-agent.conf", "antrea-controller.conf"
 FILES: values.Files = {
     AGENT: (
         AgentConfig,
-        {"agent.": "", "ovs.bridgeName": "ovsBridge", "ovs.datapathType": "ovsDatapathType"},
+        {
+            "agent.": "",
+            "ovs.bridgeName": "ovsBridge",
+            "ovs.datapathType": "ovsDatapathType",
+            "ovs.acceleration": "ovsAcceleration",
+            "ovs.afxdpMaxPods": "afxdpMaxPods",
+        },
     ),
     CONTROLLER: (
         ControllerConfig,

@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from antctl.health.components import Component, Problem
-from antctl.install import plan
+from antctl.install import plan, preflight
 from antctl.install.settings import Settings
 from antctl.kube import manifests
-from antctl.kube.client import AGENT, CONTROLLER, containers
+from antctl.kube.client import AGENT, CONTROLLER, OVS, containers
 from antctl.kube.merge import merge
 from antctl.main import run
 from antctl.status import reporting
@@ -141,6 +141,24 @@ def test_chaining_on_the_userspace_datapath_of_an_old_cluster() -> None:
     assert chaining["name"] == "install-cni-chaining"
     assert "--chained" in init["args"]
     assert not any("admissionpolic" in path for path in objects)
+
+
+@pytest.mark.parametrize(
+    ("keys", "memory"),
+    [("segmentationOffload", "128Mi"), ("afxdp", "632Mi"), ("afxdp, afxdpMaxPods: 0", "296Mi")],
+)
+def test_afxdp_ports_raise_the_memory_request(keys: str, memory: str) -> None:
+    settings = Settings({"antrea-agent.conf": f"{{ovsDatapathType: netdev, ovsAcceleration: {keys}}}"})
+    (ovs,) = containers(plan.build("a", settings, {}, flows=False)[OVS])
+    assert ovs["resources"]["requests"]["memory"] == memory
+
+
+def test_choosing_the_userspace_datapath_names_its_cost_and_the_remedies() -> None:
+    settings, messages = Settings({}), []
+    preflight.choose_datapath(settings, {"node-1": {"kernelDatapath": False}}, messages.append)
+    assert settings.userspace
+    (message,) = messages
+    assert all(words in message for words in ("Warning", "node-1", "throughput", "ovsAcceleration"))
 
 
 A, B, C = ({"name": name} for name in "abc")

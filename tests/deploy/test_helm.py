@@ -21,6 +21,8 @@ rendering = pytest.mark.kubernetes
 
 GATEWAY = "featureGates.Multicluster=true,multicluster.enableGateway=true"
 IPSEC = "trafficEncryptionMode=ipsec,tunnelType=gre"
+OFFLOAD = "ovs.datapathType=netdev,ovs.acceleration=segmentationOffload"
+AF_XDP = "ovs.datapathType=netdev,ovs.acceleration=afxdp"
 VARIANTS = {
     "base": "crds.install=true",
     "overlays/bgp": "featureGates.BGPPolicy=true",
@@ -210,11 +212,29 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
         (f"{GATEWAY},{IPSEC}", "trafficEncryptionMode=none"),
         (f"{GATEWAY},multicluster.trafficEncryptionMode=wireGuard,ovs.datapathType=netdev", "Type=system"),
         ("agentImage.repository=antrea/antrea-agent-ubuntu", "an image of upstream Antrea"),
+        ("ovs.acceleration=afxdp", "needs ovs.datapathType=netdev"),
+        ("ovs.datapathType=netdev,ovs.acceleration=dpdk", "segmentationOffload"),
+        (f"{OFFLOAD},featureGates.TrafficControl=true", "TrafficControl=false"),
     ],
 )
 def test_what_cannot_work_is_refused(settings: str, said: str) -> None:
     with pytest.raises(helm.Refused, match=said):
         rendered(settings)
+
+
+@rendering
+@pytest.mark.parametrize(
+    ("settings", "memory"),
+    [
+        (OFFLOAD, "128Mi"),
+        (AF_XDP, "632Mi"),
+        (f"{AF_XDP},ovs.afxdpMaxPods=0", "296Mi"),
+        (f"{AF_XDP},agent.antreaOVS.resources.requests.memory=1Gi", "1Gi"),
+    ],
+)
+def test_afxdp_ports_raise_the_default_memory_request(settings: str, memory: str) -> None:
+    (ovs,) = rendered(settings)["DaemonSet/antrea-ovs"]["spec"]["template"]["spec"]["containers"]
+    assert ovs["resources"] == {"requests": {"cpu": "200m", "memory": memory}}
 
 
 @rendering

@@ -38,6 +38,9 @@ disableTXChecksumOffload: false
 ovs:
   bridgeName: br-int
   datapathType: system # (antrea-py)
+  # (antrea-py) With netdev: none, segmentationOffload or afxdp. Set it to none before you roll back.
+  acceleration: none
+  afxdpMaxPods: 4 # (antrea-py)
   hwOffload: false # no effect
 cni:
   # Where the container runtime looks for plugins. Debian's containerd uses /usr/lib/cni.
@@ -171,6 +174,7 @@ agent:
     extraEnv: {}
     logFileMaxSize: 100
     logFileMaxNum: 4
+    # With ovs.acceleration afxdp, a request of 128Mi grows by 84Mi for each port: afxdpMaxPods, and two uplinks.
     resources: {requests: {cpu: 200m, memory: 128Mi}}
     # With ovs.datapathType netdev it is always privileged.
     securityContext: {privileged: false, capabilities: [NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK]}

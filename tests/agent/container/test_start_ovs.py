@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.host.vswitchd import TSO_KEY, OffloadFiles
 from tests.support.patience import stretched
 from tests.support.waiting import wait_until
 
@@ -91,6 +92,25 @@ def test_daemons_that_are_killed_come_back_and_wait_for_the_flows(container: Con
             timeout=30,
         )
     assert container.get("other_config:flow-restore-wait") == '"true"'
+
+
+def test_segmentation_offload_follows_the_request_and_an_administrators_key_stays(
+    container: Container,
+) -> None:
+    def key_after_restart() -> str:
+        killed = container.pid("ovs-vswitchd")
+        os.kill(killed, signal.SIGKILL)
+        wait_until(lambda: container.alive() and container.pid("ovs-vswitchd") != killed, timeout=60)
+        return container.get(f"other_config:{TSO_KEY}")
+
+    container.start()
+    requested = OffloadFiles(container.run).requested
+    requested.touch()
+    assert key_after_restart() == '"true"'
+    requested.unlink()
+    assert key_after_restart() == ""
+    container.set(f"other_config:{TSO_KEY}=true")
+    assert key_after_restart() == '"true"'
 
 
 def test_a_daemon_that_hangs_is_not_alive(container: Container) -> None:

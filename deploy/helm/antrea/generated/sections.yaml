@@ -2,7 +2,7 @@
 - {"path": ["agentImage"], "defaults": {"repository": "antrea-py", "tag": "", "pullPolicy": "IfNotPresent"}}
 - {"path": ["controllerImage"], "defaults": {"repository": "antrea-py", "tag": "", "pullPolicy": "IfNotPresent"}}
 - {"path": ["crds"], "defaults": {"install": true}}
-- {"path": ["ovs"], "defaults": {"bridgeName": "br-int", "datapathType": "system", "hwOffload": false}}
+- {"path": ["ovs"], "defaults": {"bridgeName": "br-int", "datapathType": "system", "acceleration": "none", "afxdpMaxPods": 4, "hwOffload": false}}
 - {"path": ["cni"], "defaults": {"hostBinPath": "/opt/cni/bin", "extraHostBinPaths": [], "hostConfPath": "/etc/cni/net.d", "skipBinaries": [], "configFileMode": "644"}}
 - {"path": ["cni", "plugins"], "defaults": {"portmap": true, "bandwidth": true}}
 - {"path": ["wireGuard"], "defaults": {"port": 51820}}

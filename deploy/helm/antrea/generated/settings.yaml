@@ -14,6 +14,8 @@
 - {"value": "disableTXChecksumOffload", "default": false, "keys": {"antrea-agent.conf": "disableTXChecksumOffload"}}
 - {"value": "ovs.bridgeName", "default": "br-int", "keys": {"antrea-agent.conf": "ovsBridge"}}
 - {"value": "ovs.datapathType", "default": "system", "keys": {"antrea-agent.conf": "ovsDatapathType"}}
+- {"value": "ovs.acceleration", "default": "none", "keys": {"antrea-agent.conf": "ovsAcceleration"}}
+- {"value": "ovs.afxdpMaxPods", "default": 4, "keys": {"antrea-agent.conf": "afxdpMaxPods"}}
 - {"value": "ovs.hwOffload", "default": false, "keys": {}}
 - {"value": "trafficEncryptionMode", "default": "none", "keys": {"antrea-agent.conf": "trafficEncryptionMode"}}
 - {"value": "wireGuard.port", "default": 51820, "keys": {"antrea-agent.conf": "wireGuard.port"}}

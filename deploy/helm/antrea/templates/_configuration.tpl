@@ -17,6 +17,7 @@
 
   {{- $mode := $agent.trafficEncapMode | default "encap" | lower }}
   {{- $userspace := eq (toString $agent.ovsDatapathType) "netdev" }}
+  {{- $acceleration := $agent.ovsAcceleration | default "none" }}
   {{- $encryption := empty $agent.enableIPSecTunnel | ternary ($agent.trafficEncryptionMode | default "none" | lower) "ipsec" }}
   {{- $gates := $controller.featureGates | default dict }}
   {{- $agentGates := $agent.featureGates | default dict }}
@@ -58,6 +59,12 @@
     {{- fail (printf "trafficEncryptionMode is %q: write none, ipsec or wireGuard" $agent.trafficEncryptionMode) }}
   {{- else if and (ne $encryption "none") (or $userspace (ne $mode "encap")) }}
     {{- fail "trafficEncryptionMode encrypts tunnels of the kernel only: set trafficEncapMode=encap and ovs.datapathType=system" }}
+  {{- else if not (has $acceleration (list "none" "segmentationOffload" "afxdp")) }}
+    {{- fail (printf "ovs.acceleration is %q: write none, segmentationOffload or afxdp" $acceleration) }}
+  {{- else if and (ne $acceleration "none") (or (not $userspace) $agent.enableBridgingMode) }}
+    {{- fail "ovs.acceleration needs ovs.datapathType=netdev and enableBridgingMode=false" }}
+  {{- else if and (eq $acceleration "segmentationOffload") (or $agent.disableTXChecksumOffload (dig "TrafficControl" $agentGates.AllAlpha $agentGates)) }}
+    {{- fail "ovs.acceleration=segmentationOffload needs disableTXChecksumOffload=false and featureGates.TrafficControl=false" }}
   {{- else if and (eq $encryption "ipsec") $certificates (not $signing) }}
     {{- fail "ipsec.authenticationMode is cert, but nobody signs certificates: set featureGates.IPsecCertAuth=true" }}
   {{- else if and .sharedKey (eq (toString $values.ipsec.psk) "changeme") }}
