@@ -546,6 +546,7 @@ NAMES: dict[str, dict[str, str]] = {
     "agent.host.mac_mark": {"Crossing": "MACMark"},
     "agent.host.routes": {"wanted_routes": "desired_routes", "Route": "agent.host.route_batch:Route"},
     "agent.host.transport": {"NotThereYet": "MissingPrerequisite"},
+    "agent.host.veth": _moved("agent.host.offload", "disable_checksum_offload"),
     "agent.main": {
         "PRUNE_PATIENCE": "compat.constants:PRUNE_TIMEOUT",
         "PODS_PATIENCE": "compat.constants:POD_LIST_TIMEOUT",
