@@ -10,6 +10,7 @@ from agent import config
 from agent.config import Settings
 from agent.core.feature import Feature
 from agent.features.acceleration.feature import HostNetworkAcceleration
+from agent.features.afxdp.feature import AFXDP
 from agent.features.antreaipam.feature import AntreaIPAM, Bridging
 from agent.features.bandwidth.feature import PodBandwidth
 from agent.features.bgp.feature import BGP
@@ -32,6 +33,7 @@ from agent.features.networkpolicy.feature import NetworkPolicies
 from agent.features.nodelatency.feature import NodeLatencyMonitor
 from agent.features.nodeportlocal.feature import NodePortLocal
 from agent.features.nodeprobes.feature import NodeProbes
+from agent.features.ovsacceleration.feature import OVSAcceleration
 from agent.features.ovshealth.feature import OVSHealth
 from agent.features.packetcapture.feature import PacketCapture
 from agent.features.pathmtu.feature import PathMTU
@@ -49,6 +51,7 @@ from agent.features.upstream.feature import UpstreamLeftovers
 
 FEATURES: tuple[type[Feature], ...] = (
     LocalAPI,
+    AFXDP,
     Ports,
     Drops,
     AntreaIPAM,
@@ -79,6 +82,7 @@ FEATURES: tuple[type[Feature], ...] = (
     PathMTU,
     NodeProbes,
     OVSHealth,
+    OVSAcceleration,
     PolicyStatistics,
     FlowExporter,
     SupportBundleCollections,

@@ -48,7 +48,7 @@ MODES: dict[str, dict[str, Any]] = {
 # Why no switch disables these features of agent/registry.py.
 WITHOUT_SWITCH = {
     **dict.fromkeys(("LocalAPI", "Ports", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
-    **dict.fromkeys(("NodeProbes", "OVSHealth", "HostTables", "Drops"), "always runs"),
+    **dict.fromkeys(("NodeProbes", "OVSHealth", "HostTables", "Drops", "AFXDP"), "always runs"),
     "PodBandwidth": "always runs on the userspace datapath",
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),

@@ -174,7 +174,7 @@ class AFXDP(Feature):
         requests: Mapping[Request, str],
         waiting: Iterable[Request],
     ) -> None:
-        found = dict.fromkeys(waiting, obstacles.limit_reached(self._limit))
+        found = dict.fromkeys(waiting if self._requests.synced else (), obstacles.limit_reached(self._limit))
         for each in self._requests.objects.values():
             if not each.is_valid:
                 found[each] = obstacles.INVALID_VALUE

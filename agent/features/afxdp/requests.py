@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from apis.kubernetes.core import PodStatus
 from apis.kubernetes.meta import IdentityMeta
 
 ANNOTATION = "pod.antrea.io/afxdp"
@@ -44,16 +45,17 @@ class _Spec(msgspec.Struct, rename="camel"):
 class _Pod(msgspec.Struct):
     metadata: _Meta = msgspec.field(default_factory=_Meta)
     spec: _Spec = msgspec.field(default_factory=_Spec)
+    status: PodStatus = msgspec.field(default_factory=PodStatus)
 
 
 _decode = msgspec.json.Decoder(_Pod).decode
 
 
 def read_request(raw: bytes | msgspec.Raw) -> Request | None:
-    """Decode a Pod for an ``Informer``. Return None if it does not ask for AF_XDP."""
+    """Decode a Pod for an ``Informer``. Return None if it does not ask for AF_XDP, or has ended."""
     pod = _decode(raw)
     meta = pod.metadata
-    if meta.annotations is None or meta.annotations.value == "false":
+    if meta.annotations is None or meta.annotations.value == "false" or pod.status.has_ended:
         return None
     is_valid, host_network = meta.annotations.value == "true", bool(pod.spec.host_network)
     return Request(meta.created or "", meta.namespace, meta.name, meta.uid, is_valid, host_network)

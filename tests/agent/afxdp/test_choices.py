@@ -31,6 +31,11 @@ def test_only_true_is_a_valid_request(annotations: dict[str, str] | None, is_val
     assert (found and found.is_valid) == is_valid
 
 
+def test_ended_pod_asks_for_nothing() -> None:
+    pod = {"metadata": {"name": "job", "annotations": {ANNOTATION: "true"}}, "status": {"phase": "Succeeded"}}
+    assert read_request(json.dumps(pod).encode()) is None
+
+
 def test_holder_keeps_its_place_against_an_older_pod() -> None:
     older, holder = requests("a/older", "b/holder")
     assert choose([older, holder], {holder}, 1) == [holder]

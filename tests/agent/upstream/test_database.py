@@ -103,6 +103,7 @@ def test_hand_back_removes_only_this_agents_rows_and_keys(ovs: OpenVSwitch) -> N
     for command in (
         "set Bridge br-int external_ids:traffic-control=x",
         "set Port web-0-6156c2 external_ids:pod-uid=1 -- set Interface web-0-6156c2 ofport_request=7",
+        "set Interface web-0-6156c2 type=afxdp options:xdp-mode=native",
         "set Port mirror0 tag=4094",
         f"add-port br-int {TARGET} -- set Port {TARGET} external_ids:antrea-type=traffic-control",
         "add-port br-int antrea-wire -- set Port antrea-wire external_ids:antrea-type=uplink",
