@@ -50,6 +50,7 @@ WITHOUT_SWITCH = {
     **dict.fromkeys(("LocalAPI", "Ports", "Pods", "Peers", "HostNetwork", "PathMTU"), "always runs"),
     **dict.fromkeys(("NodeProbes", "OVSHealth", "HostTables", "Drops", "AFXDP"), "always runs"),
     "PodBandwidth": "always runs on the userspace datapath",
+    "OVSAcceleration": "tests/e2e/test_acceleration.py changes its modes",
     "UpstreamLeftovers": "always runs, and changes nothing",
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",
