@@ -18,6 +18,7 @@ from typing import Protocol
 
 from agent.core.policies.reconcile import Realization
 from agent.core.policies.wire import API_VERSION
+from agent.datapath.pipeline.results import ProgrammerError
 from apis import envelope
 from apis.controlplane import holds, reports
 from apis.controlplane import v1beta2_pb2 as pb
@@ -33,6 +34,7 @@ AT_ONCE = 500  # policies in a request
 WORKERS = 4  # concurrent requests to a controller without batching
 GATHER = 0.05  # seconds between the first new report and the first request: bursts coalesce
 PROTOBUF = "application/vnd.kubernetes.protobuf"
+_ERRORS = (ApiError, ConnectionFailed, ProgrammerError)
 
 
 def longest_delay(nodes: int) -> float:
@@ -75,10 +77,12 @@ class Reporter:
         self._sent: dict[str, Realization] = {}  # to the controller in use
         self._together = True  # whether the current controller accepts batches
         self._postponed_until = 0.0
+        # A policy is realized only once the datapath's cached flows agree with it.
+        self.wait_enforced: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
         self._loop = ReconcileLoop(
             "policies-report",
             self._report,
-            expected=(ApiError, ConnectionFailed),
+            expected=_ERRORS,
             backoff=Backoff(5, 300),
             debounce=GATHER,
             log_level=log.V(1),
@@ -124,7 +128,7 @@ class Reporter:
     async def _report(self) -> None:
         try:
             await self._drain()
-        except (ApiError, ConnectionFailed) as error:
+        except _ERRORS as error:
             if not isinstance(error, ApiError) or error.status >= 500:
                 self._loop.trigger_after(random.uniform(0.5, 1) * max_reconnect_delay(self._cluster_size()))
             raise
@@ -150,6 +154,7 @@ class Reporter:
 
     async def _send_together(self, sink: Sink) -> None:
         sent, some = self._sent, dict(itertools.islice(self._pending.items(), AT_ONCE))
+        await self.wait_enforced()
         try:
             await sink.request(
                 "POST",
@@ -174,6 +179,7 @@ class Reporter:
             sent = self._sent
             name, realization = self._pending.popitem()
             try:
+                await self.wait_enforced()
                 await self._send(sink, realization)
             except BaseException:
                 self._pending.setdefault(name, realization)

@@ -54,6 +54,7 @@ class NetworkPolicies(Feature, DropCounter):
             agent.rules.node_is_missing = Registration(agent.kube, agent.node.name).is_missing
         agent.policies.channel.has_stale_rules = self._has_stale_rules
         agent.policies.channel.wait_enforced = agent.switch.programmer.wait_enforced
+        agent.policies.reporter.wait_enforced = agent.switch.programmer.wait_enforced
         agent.policies.readiness.wait_enforced = agent.switch.programmer.wait_enforced
         self._names = PodNames(agent.kube, lambda: (agent.nodes.known or {}).values())
         config, file = agent.settings.config, audit_file(agent.settings)

@@ -9,6 +9,7 @@ import pytest
 
 from agent.core.policies.reconcile import Realization
 from agent.core.policies.report import GATHER, Reporter
+from agent.datapath.pipeline.results import ProgrammerError
 from client.errors import ConnectionFailed
 from runtime.loopclock import loop_time
 from tests.support.virtualtime import takes
@@ -99,3 +100,28 @@ async def test_controller_can_postpone_reports_by_up_to_a_minute(requested, dela
     await connected.wait()
     running.cancel()
     assert (loop_time(), reporter.is_postponed) == (pytest.approx(delay), False)
+
+
+async def test_a_policy_is_reported_only_after_cached_flows_are_revalidated() -> None:
+    events = []
+
+    class Controller:
+        async def request(self, *_, **__) -> None:
+            events.append("report")
+
+    async def connect() -> Controller:
+        return Controller()
+
+    async def wait_enforced() -> None:
+        if not events:
+            events.append("timeout")
+            raise ProgrammerError("Open vSwitch has not revalidated its flows")
+        events.append("revalidated")
+
+    reporter = Reporter("n", connect, lambda _: True)
+    reporter.wait_enforced = wait_enforced
+    running = asyncio.create_task(reporter.run())
+    reporter.put([Realization("p", 1, "")])
+    await asyncio.sleep(4)
+    running.cancel()
+    assert events == ["timeout", "revalidated", "report"]
