@@ -98,6 +98,7 @@ class FlowProgrammer:
         self.kept_flows = False  # whether ``synchronize`` keeps flows of the previous agent, of any round
         self._restarted = False  # vswitchd restarted and its hooks have not all run
         self._keeper: asyncio.Task[None] | None = None
+        self._waiting_commit: asyncio.Task[CommitResult] | None = None  # has not begun, so callers share it
         self._commits: set[asyncio.Task[CommitResult]] = set()
         self.set_flows(ENTRY, list(entry_flows(self.builder(Category.DEFAULT))))
 
@@ -372,7 +373,9 @@ class FlowProgrammer:
         """
         if not self._synchronized:
             return CommitResult(deferred=True)
-        commit = asyncio.create_task(self._commit(), name="flow-commit")
+        if (waiting := self._waiting_commit) is not None and not waiting.done():
+            return CommitResult(failures=(await asyncio.shield(waiting)).failures)  # its first caller counts
+        commit = self._waiting_commit = asyncio.create_task(self._commit(), name="flow-commit")
         self._commits.add(commit)
         commit.add_done_callback(self._committed)
         return await asyncio.shield(commit)
@@ -398,6 +401,7 @@ class FlowProgrammer:
         while True:
             connection = await self._wait_ready()
             async with self._lock:
+                self._waiting_commit = None
                 try:
                     if not connection.is_lost:
                         return await self._in_effect(await self._installer.send(connection))

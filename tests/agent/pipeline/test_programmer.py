@@ -204,6 +204,16 @@ async def test_a_refused_flow_is_named_and_the_rest_goes_on(
     assert programmer.failures("rule/bad") == []
 
 
+async def test_each_concurrent_caller_learns_of_its_refused_flow(programmer: FlowProgrammer) -> None:
+    async def attach(number):
+        programmer.set_flows(f"pod/{number}", [flow(number, a.goto(2)) if number == 7 else flow(number)])
+        return await programmer.commit()
+
+    results = await asyncio.gather(*map(attach, range(10)))
+    assert [failure.owners for failure in results[7].failures] == [("pod/7",)]
+    assert sum(result.added for result in results) == 9
+
+
 async def test_groups_and_meters(programmer: FlowProgrammer, bridge: OpenVSwitch) -> None:
     buckets = (Bucket(a.resubmit(9)), Bucket(a.load(0, 0x400000, 0x600000) + a.resubmit(19)))
     programmer.want_group("logging", Group(1, GROUP_ALL, buckets))
