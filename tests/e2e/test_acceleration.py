@@ -270,6 +270,14 @@ def test_connections_and_the_mode_survive_restarts(
         transfer(cluster, "node-1", server, server.ips[0])
 
 
+def test_pods_that_had_afxdp_ports_get_only_the_offloads_that_work(world: World, cluster: Cluster) -> None:
+    world.enter(AF_XDP)
+    world.enter(OFFLOAD)
+    assert not any(features(pod.netns)["tx-udp-segmentation"] for pod in world.pods)
+    for server in world.servers:
+        transfer(cluster, world.client, server, server.ips[0])
+
+
 def test_small_socket_buffers_are_reported(world: World) -> None:
     world.enter(OFFLOAD)
     is_small = not RECEIVE_BUFFER.exists() or int(RECEIVE_BUFFER.read_text()) < MIN_RECEIVE_BUFFER

@@ -21,7 +21,7 @@ from agent.datapath.ovs.ports import pod_interface
 from agent.datapath.pipeline import unixctl
 from agent.host.gateway import LinkNotFound, link_index
 from agent.host.netlink import Netlink, NetworkNamespaceGone
-from agent.host.offload import Offloads, undo_tcp_offloads
+from agent.host.offload import enable_tcp_offloads, undo_tcp_offloads
 from agent.host.vswitchd import TSO_KEY, OffloadFiles
 from agent.net.model import Acceleration, PodInterface
 from runtime import log
@@ -115,8 +115,12 @@ class AccelerationSwitch:
     async def _turn_offload_on(self) -> None:
         await asyncio.to_thread(self._files.requested.touch)
         await self._restart(with_offload=True)
-        # An earlier ovs-vswitchd may have had it. A Pod that cannot get offloads is only slower.
-        await self._change_pods(Offloads.TCP.apply if self._has_offload() else undo_tcp_offloads)
+        if not self._has_offload():
+            await self._change_pods(undo_tcp_offloads)  # an earlier ovs-vswitchd may have had it
+
+    async def offload_pods(self) -> bool:
+        """Give the running Pods their offloads, and return whether all have them."""
+        return not await self._change_pods(enable_tcp_offloads)
 
     async def _turn_offload_off(self) -> None:
         if failed := await self._change_pods(undo_tcp_offloads):
@@ -148,14 +152,15 @@ class AccelerationSwitch:
         except OSError:
             return False
 
-    async def _change_pods(self, change: Callable[[str], None]) -> list[str]:
-        """Change the device of each running Pod, and return the Pods for which that failed."""
+    async def _change_pods(self, change: Callable[[str], bool | None]) -> list[str]:
+        """Change the device of each running Pod, and return the Pods for which that raised or was False."""
         failed = []
-        for port in self._bridge.ports():
+        for port in list(self._bridge.ports()):
             if (pod := pod_interface(port)) is None or not pod.netns:
                 continue
             try:
-                await self._netlink.run(partial(_change_device, pod, change), pod.netns)
+                if await self._netlink.run(partial(_change_device, pod, change), pod.netns) is False:
+                    failed.append("/".join(pod.key))
             except (NetworkNamespaceGone, LinkNotFound):
                 continue
             except OSError as error:
@@ -164,7 +169,7 @@ class AccelerationSwitch:
         return failed
 
 
-def _change_device(pod: PodInterface, change: Callable[[str], None], ipr: IPRoute) -> None:
+def _change_device(pod: PodInterface, change: Callable[[str], bool | None], ipr: IPRoute) -> bool | None:
     (link,) = ipr.get_links(link_index(ipr, pod.ifname))
-    if link.get("address") == pod.mac:  # a path in /proc can belong to another process by now
-        change(pod.ifname)
+    is_pods = link.get("address") == pod.mac  # a path in /proc can belong to another process by now
+    return change(pod.ifname) if is_pods else None

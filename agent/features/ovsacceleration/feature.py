@@ -1,4 +1,4 @@
-"""The agent feature that checks the accelerated mode after ``core/nodes/acceleration.py`` has entered it."""
+"""The agent feature that completes and checks the mode that ``core/nodes/acceleration.py`` has entered."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ RESYNC = 60.0  # seconds
 
 
 class OVSAcceleration(Feature):
-    """Restarts the agent when ovs-vswitchd allows another mode, because ``NodeConfig`` is constant."""
+    """Gives running Pods their offloads. Restarts the agent when ovs-vswitchd allows another mode, because
+    ``NodeConfig`` is constant.
+    """
 
     @classmethod
     def is_enabled(cls, settings: Settings) -> bool:
@@ -40,6 +42,7 @@ class OVSAcceleration(Feature):
         self._switch = AccelerationSwitch(configured, agent.switch.bridge, agent.host, ipv6=ipv6)
         self._files = OffloadFiles(agent.switch.database.run_dir)
         self._buffers: Finding | None = None
+        self._retry: float | None = 0.5  # seconds, until all running Pods have their offloads
         self._loop = ReconcileLoop(COMPONENT, self._check, expected=(OSError,), resync=RESYNC)
 
     def start(self, supervisor: Supervisor) -> None:
@@ -55,13 +58,17 @@ class OVSAcceleration(Feature):
         if self._buffers:
             yield self._buffers
 
-    async def _check(self) -> None:
+    async def _check(self) -> float | None:
         node = self.agent.node
         if await self._switch.check() != Outcome(node.acceleration, node.acceleration_problem):
             logger.warning("Open vSwitch has changed, so the agent restarts to apply ovsAcceleration again")
             self.agent.supervisor.request_restart()
         elif node.acceleration is Acceleration.SEGMENTATION_OFFLOAD:
             self._buffers = await asyncio.to_thread(check_buffers, RECEIVE_BUFFER, self._files.enabled)
+            if self._retry is not None:  # a Pod cannot get them before its AF_XDP port is gone
+                self._retry = None if await self._switch.offload_pods() else min(2 * self._retry, RESYNC)
+            return self._retry
+        return None
 
 
 def check_buffers(sysctl: Path, at_start: Path) -> Finding | None:
