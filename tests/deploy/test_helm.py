@@ -144,7 +144,7 @@ def unheeded(marks: dict[str, str], found: helm.Objects, config_map: str) -> lis
 @rendering
 def test_every_value_arrives_or_is_said_to_have_no_effect() -> None:
     defaults = yaml.safe_load((helm.CHARTS / "antrea/values.yaml").read_text())
-    elsewhere = ("image", "featureGates", "trafficEncapMode", "trafficEncryptionMode")
+    elsewhere = ("image", "featureGates", "trafficEncapMode", "trafficEncryptionMode", "ovs.acceleration")
     given, marks = marked(defaults, *elsewhere)
     gates = (f"featureGates.{gate}=true" for gate in ("SecondaryNetwork", "BGPPolicy", "L7NetworkPolicy"))
     settings = ("trafficEncryptionMode=ipsec", "agent.extraConfig.protectNFTables=true", *gates)
