@@ -169,8 +169,5 @@ class Applier:
 
 def _host_view(decision: Decision, keys: Collection[str]) -> object:
     """Return the parts of a decision on which the host's state depends, if only ``keys`` can differ."""
-    return (
-        decision.ips,
-        decision.links,
-        {key: decision.here[key].text for key in keys if key in decision.here},
-    )
+    here = {key: (each.text, each.age) for key in keys if (each := decision.here.get(key))}
+    return decision.ips, decision.links, here

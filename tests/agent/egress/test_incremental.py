@@ -310,3 +310,12 @@ async def test_a_change_recomputes_only_its_own_ip_and_pods(monkeypatch):
     assert await recomputed() == [("decide", "e7"), ("route_pods", "e7")]
     world.groups["node1"].egress_groups["e8"] |= {("default", "pod1")}
     assert await recomputed() == [("route_pods", "e8")]
+
+
+async def test_a_shared_ip_is_named_after_an_egress_that_was_created_again():
+    world, ip = World(), "192.0.2.1"
+    await world.begin()
+    for name, age in (("a", 0), ("b", 1), ("a", 2)):
+        await world.egress(name, {"egressIP": ip}, age=age)
+        await world.settle()
+        assert world.controllers["node1"].local_ips.names == {ip_address(ip): name}
