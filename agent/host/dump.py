@@ -16,11 +16,11 @@ from contextlib import suppress
 import msgspec
 
 from agent.host import netlink_framing as framing
-from agent.host.gateway import FAMILY
+from agent.host.netlink_framing import FAMILY
 from agent.net.model import IPAddress, IPNetwork
 
 _GET_ADDRESSES, _GET_ROUTES, _GET_NEIGHBORS = 22, 26, 30  # RTM_GETADDR, RTM_GETROUTE, RTM_GETNEIGH
-_STRICT = 12  # NETLINK_GET_STRICT_CHK: the kernel filters by table
+_STRICT = 12  # NETLINK_GET_STRICT_CHK: the kernel filters by table or device
 _NEIGHBOR = struct.Struct("=B3xIH2x")  # family, device, state
 _TRIES = 5
 
@@ -48,12 +48,14 @@ class TableRoute(msgspec.Struct, frozen=True):
     device: int
 
 
-def read_addresses() -> list[HostAddress]:
-    """Return the addresses of all interfaces. Raises OSError."""
+def read_addresses(device: int = 0) -> list[HostAddress]:
+    """Return the addresses of the interface with this index, or of all. Raises OSError."""
     found = []
-    request = framing.ADDRESS.pack(0, 0, 0, 0, 0)
+    request = framing.ADDRESS.pack(0, 0, 0, 0, device)
     for head, attributes in read_messages(_GET_ADDRESSES, request, framing.ADDRESS.size):
         _, length, flags, _, index = framing.ADDRESS.unpack(head)
+        if device not in (0, index):
+            continue
         if 8 in attributes:  # IFA_FLAGS
             (flags,) = struct.unpack("=I", attributes[8])
         packed = attributes.get(2) or attributes[1]  # IFA_LOCAL, else IFA_ADDRESS (may be the peer's)

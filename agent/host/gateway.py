@@ -12,7 +12,8 @@ from pathlib import Path
 
 from pyroute2 import IPRoute
 
-from agent.host import ipv6
+from agent.host import ipv6, netlink_framing
+from agent.host.dump import read_addresses
 from agent.host.offload import Offloads
 from agent.net.model import IPAddress, IPNetwork
 
@@ -21,7 +22,7 @@ Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 # Retry neighbor resolution quickly, still for 3 s in total. Requests are lost while br-int has no flows after
 # an ovs-vswitchd restart, and packets from other Nodes wait for the reply.
 _NEIGHBOR_SYSCTLS = {"retrans_time_ms": "100", "mcast_solicit": "30"}
-FAMILY = {4: socket.AF_INET, 6: socket.AF_INET6}
+FAMILY = netlink_framing.FAMILY
 
 
 class LinkNotFound(LookupError):
@@ -67,8 +68,8 @@ def configure_gateway(
     if not link["flags"] & 1:
         ipr.link("set", index=index, state="up")
     wanted = set(addresses)
-    for message in ipr.get_addr(index=index):
-        present = ipaddress.ip_interface(f"{message.get('address')}/{message['prefixlen']}")
+    for each in read_addresses(index):
+        present = ipaddress.ip_interface((each.ip, each.prefix_length))
         if present in wanted:
             wanted.discard(present)
         elif not present.ip.is_link_local:

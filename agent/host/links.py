@@ -7,6 +7,7 @@ which ``Netlink`` converts to OSError.
 from __future__ import annotations
 
 import errno
+import ipaddress
 import socket
 import struct
 from typing import Literal
@@ -16,13 +17,13 @@ from pyroute2.netlink.exceptions import NetlinkError
 from agent.host import netlink_framing as framing
 from agent.host.gateway import FAMILY
 from agent.host.netlink_framing import attribute
-from agent.net.model import IPInterface
+from agent.net.model import IPAddress, IPInterface
 
-_NEW_LINK, _DELETE_LINK, _GET_LINK, _SET_LINK, _NEW_ADDRESS = 16, 17, 18, 19, 20  # RTM_*
+_NEW_LINK, _DELETE_LINK, _GET_LINK, _SET_LINK, _NEW_ADDRESS, _DELETE_ADDRESS = range(16, 22)  # RTM_*
 _MAC, _NAME, _MTU, _LINK_INFO, _GROUP, _NAMESPACE_FD = 1, 3, 4, 18, 27, 28  # IFLA_*
 _KIND, _KIND_DATA = 1, 2  # IFLA_INFO_*
 _PEER = 1  # VETH_INFO_PEER
-_ADDRESS, _LOCAL, _BROADCAST = 1, 2, 4  # IFA_*
+_ADDRESS, _LOCAL, _BROADCAST, _LIFETIMES = 1, 2, 4, 6  # IFA_*
 _NO_DAD = 0x02  # IFA_F_NODAD
 _UP = 0x1  # IFF_UP
 _CREATE_NEW = framing.CREATE | framing.EXCLUSIVE
@@ -45,12 +46,35 @@ def add_veth(name: str, mac: str, peer_name: str, peer_mac: str, peer_namespace:
 
 def add_address(index: int, address: IPInterface) -> None:
     """Add an address to a device. An IPv6 address is usable at once, without duplicate address detection."""
-    flags = _NO_DAD if address.version == 6 else 0
-    body = framing.ADDRESS.pack(FAMILY[address.version], address.network.prefixlen, flags, 0, index)
-    body += attribute(_ADDRESS, address.packed) + attribute(_LOCAL, address.packed)
+    body = _address(index, address, address.network.prefixlen)
     if address.version == 4:
         body += attribute(_BROADCAST, address.network.broadcast_address.packed)
     _request(_NEW_ADDRESS, body, _CREATE_NEW)
+
+
+def lease_address(index: int, ip: IPAddress, prefix_length: int, seconds: int) -> None:
+    """Like ``add_address``, for an address that expires after ``seconds``. It renews an existing one."""
+    body = _address(index, ip, prefix_length) + attribute(_LIFETIMES, struct.pack("=II8x", seconds, seconds))
+    if ip.version == 4 and prefix_length < 31:
+        subnet = ipaddress.ip_network((ip, prefix_length), strict=False)
+        body += attribute(_BROADCAST, subnet.broadcast_address.packed)
+    _request(_NEW_ADDRESS, body, framing.CREATE | framing.REPLACE)
+
+
+def delete_address(index: int, ip: IPAddress, prefix_length: int) -> None:
+    """Delete an address, if the device has it."""
+    try:
+        _request(_DELETE_ADDRESS, _address(index, ip, prefix_length))
+    except NetlinkError as error:
+        if error.code != errno.EADDRNOTAVAIL:
+            raise
+
+
+def _address(index: int, ip: IPAddress, prefix_length: int) -> bytes:
+    head = framing.ADDRESS.pack(
+        FAMILY[ip.version], prefix_length, _NO_DAD if ip.version == 6 else 0, 0, index
+    )
+    return head + attribute(_ADDRESS, ip.packed) + attribute(_LOCAL, ip.packed)
 
 
 def change(index: int, state: Literal["up", "down"], *, group: int | None = None, name: str = "") -> None:

@@ -14,6 +14,7 @@ REQUEST, ACK, DUMP_INTERRUPTED, DUMP = 0x01, 0x04, 0x10, 0x300  # NLM_F_*
 REPLACE, EXCLUSIVE, CREATE = 0x100, 0x200, 0x400  # NLM_F_* of a request for a new object
 ERROR, DONE = 2, 3  # message types
 NESTED = 0x8000  # a flag in an attribute's type
+FAMILY = {4: socket.AF_INET, 6: socket.AF_INET6}  # by IP version
 
 HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 ATTRIBUTE = struct.Struct("=HH")  # length, type

@@ -184,6 +184,28 @@ async def test_a_lease_is_renewed_in_time_whenever_the_last_look_was(
         await eventually(lambda: left() > 3002, in_thread=True)
 
 
+async def test_leases_are_renewed_together(hosts: Hosts) -> None:
+    """Otherwise a Node with many IPs would change an address every second."""
+    ips = (V4, "192.0.2.101", V6)
+
+    def shorten(address: str, seconds: int) -> None:
+        times = ("valid_lft", str(seconds), "preferred_lft", str(seconds))
+        hosts.a.run("ip", "addr", "change", address, "dev", "antrea-egress0", *times)
+
+    def least_left() -> int:
+        (link,) = json.loads(hosts.a.run("ip", "-j", "addr", "show", "antrea-egress0"))
+        return min(each["valid_life_time"] for each in link["addr_info"])
+
+    async with addresses_of(hosts.a, node_config(1), lease=4000) as host:
+        await host.apply(wanted(*ips), lent=wanted(*ips))
+        shorten("192.0.2.101/32", 3500)
+        shorten(f"{V6}/128", 3500)
+        await host.apply(wanted(*ips), lent=wanted(*ips))
+        assert least_left() <= 3500
+        shorten(f"{V4}/32", 2000)
+        await eventually(lambda: least_left() > 3500, in_thread=True)
+
+
 async def test_a_gateway_keeps_its_address(hosts: Hosts) -> None:
     """Given a pool that names the whole subnet."""
     gateways = ("192.0.2.9", "2001:db8::9")

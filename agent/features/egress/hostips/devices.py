@@ -14,15 +14,14 @@ import errno
 import socket
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 import msgspec
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
+from agent.host import gateway
 from agent.host.dump import HostAddress
-from agent.host.hostwatch import is_set
 from agent.net.model import NodeConfig
 from agent.net.wellknown import EGRESS_LINK
 
@@ -49,8 +48,8 @@ class Device(msgspec.Struct, frozen=True):
 def transport_of(ipr: IPRoute, node: NodeConfig, addresses: Iterable[HostAddress]) -> dict[int, Device]:
     """The devices that have the node's transport addresses now, by IP version; never antrea-gw0."""
     with suppress(OSError):
-        gateway = socket.if_nametoindex(node.gateway_name)
-        addresses = [address for address in addresses if address.device != gateway]
+        excluded = socket.if_nametoindex(node.gateway_name)
+        addresses = [address for address in addresses if address.device != excluded]
     found = {one.ip.version: one.device for one in addresses if one.ip in node.transport_ips}
     return {version: _device(ipr, index) for version, index in found.items()}
 
@@ -67,9 +66,7 @@ def egress_link(ipr: IPRoute, node: NodeConfig, transport: Mapping[int, Device])
     destination IP (``ovs-appctl tnl/ports/show -v``). So there the link copies the transport device's MAC. It
     never sends anything.
     """
-    mac = None
-    if node.userspace_datapath:
-        mac = next((device.mac for device in transport.values()), None)
+    mac = next((device.mac for device in transport.values()), None) if node.userspace_datapath else None
     found = find_link(ipr, EGRESS_LINK)
     if found is None:
         try:
@@ -109,10 +106,7 @@ def settings_of(link: str) -> dict[str, str]:
 
 def write_settings(settings: Mapping[str, str]) -> None:
     """Write sysctls, best effort: /proc/sys may be read-only or lack IPv6, and they rarely matter."""
-    for key, value in settings.items():
-        if not is_set(key, value):
-            with suppress(OSError):
-                Path("/proc/sys", key).write_text(value)
+    gateway.write_settings(settings)
 
 
 def mac_of(mac: str | None) -> bytes:

@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-import errno
 import ipaddress
 import os
 import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.features.egress.hostips.devices import Device, egress_link, settings_of, transport_of
 from agent.features.egress.hostips.egress_vlans import link_of, vlan_link
-from agent.features.egress.model import Subnet
+from agent.features.egress.model import Subnet, subnet_for
 from agent.host.dump import FOREVER, MAIN, HostAddress, read_addresses, read_table
 from agent.host.gateway import Interface
 from agent.host.hostwatch import is_set
+from agent.host.links import delete, delete_address, lease_address
 from agent.host.localaddresses import Role, local_addresses
 from agent.net.model import IPAddress, NodeConfig
 from agent.net.wellknown import EGRESS_LINK, VLAN_LINK
-
-_NO_DAD = 0x02
 
 
 @dataclass(slots=True)
@@ -45,17 +42,21 @@ class Outcome:
 
 def with_prefix(ip: IPAddress, subnet: Subnet | None) -> Interface:
     """Return the IP with its subnet's prefix length. Raises ValueError if that length is invalid."""
-    length: int = ip.max_prefixlen
-    if subnet is not None and subnet.gateway.version == ip.version:
-        length = subnet.prefix_length
-    return ipaddress.ip_interface(f"{ip}/{length}")
+    return ipaddress.ip_interface((ip, _prefix_length(ip, subnet)))
+
+
+def _prefix_length(ip: IPAddress, subnet: Subnet | None) -> int:
+    length = own.prefix_length if (own := subnet_for(ip, subnet)) else ip.max_prefixlen
+    if not 0 <= length <= ip.max_prefixlen:
+        raise ValueError(f"{length} is not a valid prefix length")
+    return length
 
 
 def look(ipr: IPRoute, node: NodeConfig) -> Outcome:
     """Read the host's current addresses and devices without changing them."""
     addresses = read_addresses()
     transport = transport_of(ipr, node, addresses)
-    links = _indexes(transport.values())
+    links = frozenset(device.index for device in transport.values())
     return Outcome(_counted(addresses), transport=transport, links=links, gateways=_gateways())
 
 
@@ -71,61 +72,63 @@ def reconcile(
     """Assign exactly the given IPs to the agent's links. A failure for one IP or link is recorded in
     ``problems`` and does not affect the others. Raises OSError if netlink fails.
 
-    IPs in ``lent`` expire after ``lease`` seconds; a call renews them once a quarter of that has passed.
+    IPs in ``lent`` expire after ``lease`` seconds; a call renews them all once a quarter of one has passed.
+    Separate renewals would wake everything that watches the host's addresses every second.
     """
-    before = read_addresses()
-    transport = transport_of(ipr, node, before)
-    gateways = _gateways()
+    addresses = read_addresses()
+    transport, gateways = transport_of(ipr, node, addresses), _gateways()
     problems: list[str] = []
     refused: dict[IPAddress, str] = {}
-    places: dict[str, dict[Interface, IPAddress]] = {EGRESS_LINK: {}}
+    places: dict[str, dict[IPAddress, int]] = {EGRESS_LINK: {}}  # the prefix lengths, by link
     for ip, subnet in wanted.items():
         if ip in gateways:
             problems.append(f"The address {ip} is that of a gateway of this node, and is left to it.")
             refused[ip] = problems[-1]
             continue
         try:
-            interface = with_prefix(ip, subnet)
+            places.setdefault(link_of(subnet), {})[ip] = _prefix_length(ip, subnet)
         except ValueError as error:
             problems.append(f"The address {ip} cannot be put on a link: {error}")
             refused[ip] = problems[-1]
-        else:
-            places.setdefault(link_of(subnet), {})[interface] = ip
-    links: dict[str, Device] = {}
     for _, name in socket.if_nameindex():
         if VLAN_LINK.fullmatch(name) and name not in places:
-            with _reported(problems, f"The link {name}, which has no address any more, cannot be removed"):
-                ipr.link("del", index=socket.if_nametoindex(name))
+            with reported(problems, f"The link {name}, which has no address any more, cannot be removed"):
+                delete(name)
+    links: dict[str, Device] = {}
     for name in places:
-        with _reported(problems, f"The link {name} cannot be made", refused, places[name].values()):
-            if name == EGRESS_LINK:
-                links[name] = egress_link(ipr, node, transport)
-            else:
-                links[name] = vlan_link(ipr, name, transport, unique_macs)
-    for name, link in links.items():
-        _remove_others(ipr, link, before, places[name], problems)
+        with reported(problems, f"The link {name} cannot be made", refused, places[name]):
+            links[name] = _link(ipr, node, name, transport, unique_macs)
+    names = {link.index: name for name, link in links.items()}
+    for one in addresses:
+        if one.device not in names or places[names[one.device]].get(one.ip) == one.prefix_length:
+            continue
+        if one.ip.version == 4 or not one.ip.is_link_local:  # the kernel assigns IPv6 link-local addresses
+            what = f"{one.ip}/{one.prefix_length}"
+            with reported(problems, f"The address {what} cannot be taken from {names[one.device]}"):
+                delete_address(one.device, one.ip, one.prefix_length)
     # Read again: deleting a primary address may have deleted its secondaries.
     present = {(one.device, one.ip, one.prefix_length): one.left for one in read_addresses()}
+    due = any(left <= lease * 3 / 4 and ip in lent and on in names for (on, ip, _), left in present.items())
     added = set()
     for name, link in links.items():
-        for interface, ip in places[name].items():
-            left = present.get((link.index, ip, interface.network.prefixlen))
+        for ip, length in places[name].items():
+            left = present.get((link.index, ip, length))
             seconds = lease if ip in lent else FOREVER
-            if left is None or not seconds * 3 / 4 < left <= seconds:
-                with _reported(problems, f"The address {interface} cannot be put on {name}", refused, [ip]):
-                    _put(ipr, link, interface, seconds)
+            if left is None or (due and ip in lent) or not seconds * 3 / 4 < left <= seconds:
+                with reported(problems, f"The address {ip}/{length} cannot be put on {name}", refused, [ip]):
+                    lease_address(link.index, ip, length, seconds)  # no DAD: the old owner may still have it
                     if left is None:
                         added.add(ip)
-    after = read_addresses()
-    local = _counted(after)
-    least = min((one.left for one in after if one.ip in lent), default=FOREVER)
+    addresses = read_addresses()
+    local = _counted(addresses)
+    least = min((one.left for one in addresses if one.ip in lent), default=FOREVER)
     devices = {}
     for name, link in links.items():
-        for ip in local.intersection(places[name].values()):
+        for ip in local.intersection(places[name]):
             device = transport.get(ip.version) if name == EGRESS_LINK else link
             if device is not None and device.mac:
                 devices[ip] = device
-    indexes = _indexes([*transport.values(), *links.values()])
+    indexes = frozenset(device.index for device in (*transport.values(), *links.values()))
     settings = {
         key: value for name in links for key, value in settings_of(name).items() if is_set(key, value)
     }
@@ -143,58 +146,24 @@ def reconcile(
     )
 
 
+def _link(ipr: IPRoute, node: NodeConfig, name: str, transport: Mapping[int, Device], unique: bool) -> Device:
+    return (
+        egress_link(ipr, node, transport) if name == EGRESS_LINK else vlan_link(ipr, name, transport, unique)
+    )
+
+
 def _counted(addresses: Iterable[HostAddress]) -> frozenset[IPAddress]:
     """Return the IPs that an Egress can use on this host."""
     found = local_addresses(Role.NODE | Role.EGRESS, addresses=addresses)
     return frozenset(each.ip for each in found if each.usable)
 
 
-def _is_ipv6_link_local(ip: IPAddress) -> bool:
-    """Return whether the IP is IPv6 link-local, which the kernel assigns. An IPv4 one may be an Egress IP."""
-    return ip.version == 6 and ip.is_link_local
-
-
 def _gateways() -> frozenset[IPAddress]:
     return frozenset(route.via for version in (4, 6) for route in read_table(version, MAIN) if route.via)
 
 
-def _indexes(devices: Iterable[Device]) -> frozenset[int]:
-    return frozenset(device.index for device in devices)
-
-
-def _remove_others(
-    ipr: IPRoute,
-    link: Device,
-    addresses: Iterable[HostAddress],
-    wanted: Collection[Interface],
-    problems: list[str],
-) -> None:
-    for one in addresses:
-        if one.device != link.index or _is_ipv6_link_local(one.ip):
-            continue
-        interface = ipaddress.ip_interface(f"{one.ip}/{one.prefix_length}")
-        if interface not in wanted:
-            with _reported(problems, f"The address {interface} cannot be taken from {link.name}"):
-                try:
-                    ipr.addr("del", index=link.index, address=str(one.ip), prefixlen=one.prefix_length)
-                except NetlinkError as error:
-                    if error.code != errno.EADDRNOTAVAIL:
-                        raise
-
-
-def _put(ipr: IPRoute, link: Device, interface: Interface, seconds: int) -> None:
-    """Add or renew an address with a lifetime of ``seconds``."""
-    more: dict[str, Any] = {"valid_lft": seconds, "preferred_lft": seconds}
-    if interface.version == 6:
-        more["flags"] = _NO_DAD  # the previous owner may still have the IP
-    elif interface.network.prefixlen < 31:
-        more["broadcast"] = str(interface.network.broadcast_address)
-    address, length = str(interface.ip), interface.network.prefixlen
-    ipr.addr("replace", index=link.index, address=address, prefixlen=length, **more)
-
-
 @contextmanager
-def _reported(
+def reported(
     problems: list[str],
     what: str,
     refused: dict[IPAddress, str] | None = None,
@@ -222,17 +191,13 @@ def try_out(
     refused: dict[IPAddress, str] = {}
     for ip, subnet in wanted.items():
         name = link_of(subnet)
-        with _reported([], f"The address {ip} cannot be put on {name}", refused, [ip]):
+        with reported([], f"The address {ip} cannot be put on {name}", refused, [ip]):
             if ip in gateways:
                 raise LookupError("it is that of a gateway of this node")
-            if name == EGRESS_LINK:
-                link = egress_link(ipr, node, transport)
-            else:
-                link = vlan_link(ipr, name, transport, unique_macs)
-            interface = with_prefix(ip, subnet)
-            _put(ipr, link, interface, 1)
-            ipr.addr("del", index=link.index, address=str(ip), prefixlen=interface.network.prefixlen)
+            link, length = _link(ipr, node, name, transport, unique_macs), _prefix_length(ip, subnet)
+            lease_address(link.index, ip, length, 1)
+            delete_address(link.index, ip, length)
     for name in {link_of(subnet) for subnet in wanted.values()} - there:
         with suppress(NetlinkError, OSError):
-            ipr.link("del", index=socket.if_nametoindex(name))
+            delete(name)
     return refused

@@ -49,11 +49,11 @@ class Responders:
 
     async def _answer_for(self, device: Device, ips: frozenset[IPAddress]) -> None:
         if device not in self._responders:
-            self._responders[device] = await self._netlink.run(lambda _: Responder(device))
+            self._responders[device] = await self._netlink.call(lambda: Responder(device))
             self._responders[device].start()
         responder = self._responders[device]
         if responder.ips != ips:
-            await self._netlink.run(lambda _: responder.answer_for(ips))
+            await self._netlink.call(lambda: responder.answer_for(ips))
 
     async def close(self) -> None:
         while self._responders:

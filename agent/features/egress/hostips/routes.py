@@ -9,7 +9,6 @@ the kernel, so a restart changes nothing.
 from __future__ import annotations
 
 import ipaddress
-import os
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
@@ -17,16 +16,17 @@ from typing import Any
 
 import msgspec
 from pyroute2 import IPRoute
-from pyroute2.netlink.exceptions import NetlinkError
 
 from agent.features.egress import replies
 from agent.features.egress.hostips.devices import transport_of
 from agent.features.egress.hostips.egress_vlans import link_of
+from agent.features.egress.hostips.links import reported
 from agent.features.egress.model import LocalIP, Subnet
 from agent.host.dump import TableRoute, read_addresses, read_table
 from agent.host.gateway import FAMILY
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
+from agent.host.route_batch import SCOPE_LINK
 from agent.net.model import NodeConfig
 from agent.net.wellknown import EGRESS_TABLES
 from runtime import log
@@ -34,7 +34,6 @@ from runtime import log
 logger = log.get(__name__)
 
 TABLES = EGRESS_TABLES
-_SCOPE_LINK = 253
 _TO_TABLE = 1  # FR_ACT_TO_TBL
 # Rule selectors that the agent uses, and those that foreign rules may use.
 _OURS = ("fwmark", "fwmask", "iifname")
@@ -80,12 +79,10 @@ class EgressRoutes:
 
         def reconcile(ipr: IPRoute) -> list[str]:
             problems = self._reconcile(ipr, marks)
-            try:
+            with reported(
+                problems, f"Cannot update routing table {replies.ROUTING_TABLE} for Egress replies"
+            ):
                 replies.reconcile_routes(ipr, self._node, bool(ips))
-            except (NetlinkError, OSError) as error:
-                problems.append(
-                    f"Cannot update routing table {replies.ROUTING_TABLE} for Egress replies: {error}"
-                )
             return problems
 
         problems = await self._netlink.run(reconcile)
@@ -189,13 +186,8 @@ def _change_rule(
 ) -> None:
     match = {name: value for name, value in sorted(rule.match) if name in _OURS}
     more = {} if priority is None else {"priority": priority}
-    try:
+    with reported(problems, f"The rule for {match} and table {rule.table} cannot be {_DONE[command]}"):
         ipr.rule(command, family=FAMILY[rule.version], table=rule.table, **match, **more)
-    except NetlinkError as error:
-        problems.append(
-            f"The rule for {match} and table {rule.table} cannot be {_DONE[command]}: "
-            f"{os.strerror(error.code)}."
-        )
 
 
 def _change_routes(
@@ -207,14 +199,11 @@ def _change_routes(
         if route.via is not None:
             arguments["gateway"] = str(route.via)
         elif route.destination.version == 4:
-            arguments["scope"] = _SCOPE_LINK
-        try:
+            arguments["scope"] = SCOPE_LINK
+        with reported(
+            problems, f"The route to {route.destination} in table {table} cannot be {_DONE[command]}"
+        ):
             ipr.route(command, family=FAMILY[route.destination.version], **arguments)
-        except NetlinkError as error:
-            problems.append(
-                f"The route to {route.destination} in table {table} cannot be {_DONE[command]}: "
-                f"{os.strerror(error.code)}."
-            )
 
 
 _DONE = {"add": "added", "del": "removed"}
