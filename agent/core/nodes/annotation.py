@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from agent.core.nodes.objects import TRANSPORT_ANNOTATION, NodeFacts
 from agent.net.model import IPAddress
 from client.resources import NODES
 from client.rest import RestClient
+
+
+async def annotate_node(client: RestClient, node: str, annotations: Mapping[str, str | None]) -> None:
+    """Set a Node's annotations; None removes one. An agent may patch only the status subresource."""
+    await client.patch(NODES.path(node, subresource="status"), {"metadata": {"annotations": annotations}})
 
 
 class TransportAnnotation:
@@ -23,8 +28,5 @@ class TransportAnnotation:
         """Patch the annotation if it is out of date in ``node``. Raises ApiError and ConnectionFailed."""
         if node.transport_ips == (self._addresses or node.node_ips):
             return
-        value = ",".join(map(str, self._addresses)) or None  # None removes the key
-        await self._client.patch(
-            NODES.path(node.name, subresource="status"),
-            {"metadata": {"annotations": {TRANSPORT_ANNOTATION: value}}},
-        )
+        value = ",".join(map(str, self._addresses)) or None
+        await annotate_node(self._client, node.name, {TRANSPORT_ANNOTATION: value})

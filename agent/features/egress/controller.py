@@ -61,7 +61,6 @@ class EgressReconciler:
         self._asked = 0  # number of changes seen
         self._after_pass: dict[Callable[[], None], int] = {}  # with the number of changes to reconcile first
         self._answered = -1  # number of changes reconciled
-        self._progress = asyncio.Event()  # replaced after each pass
         self._handover.on_change = self._replan
         self._handover.on_loss = lambda egress, message: applier.reporter.connections_lost(egress, message)
         for source in (placer.pools, self._host):
@@ -113,8 +112,6 @@ class EgressReconciler:
         for callback in [callback for callback, needed in self._after_pass.items() if needed <= asked]:
             del self._after_pass[callback]
             callback()
-        self._progress.set()
-        self._progress = asyncio.Event()
 
     def hold_back(self) -> None:
         """Drop the external traffic of Pods that an Egress selects, until the first reconciliation.
@@ -154,12 +151,13 @@ class EgressReconciler:
         """Wait until all changes seen so far are reconciled; return False on timeout. After a timeout, later
         calls do not wait until the first pass has completed.
         """
-        asked, deadline = self._asked, time.monotonic() + timeout
-        while self._answered < asked and (self._expected or self.synced.is_set()):
-            progress = self._progress
+        if self._answered < self._asked and (self._expected or self.synced.is_set()):
+            passed = asyncio.Event()
+            self._after_pass[passed.set] = self._asked
             try:
-                await wait_for(progress.wait(), deadline - time.monotonic())
+                await wait_for(passed.wait(), timeout)
             except TimeoutError:
+                self._after_pass.pop(passed.set, None)
                 self._expected = False
                 return False
         return True

@@ -6,7 +6,7 @@ Node would disconnect its owner.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import cached_property
 from ipaddress import ip_network
 
@@ -17,6 +17,28 @@ from agent.features.egress.model import parse_ip
 _AGENT_ADDRESSES = ip_network("169.254.0.240/28")
 
 
+class AddressIndex:
+    """Finds the Node to which a packed address belongs."""
+
+    def __init__(self, nodes: Collection[NodeFacts]) -> None:
+        self.node_ips = {
+            ip.packed: node.name for node in nodes for ip in (*node.node_ips, *node.transport_ips)
+        }
+        self._prefixes: dict[tuple[int, int], dict[int, str]] = {}  # by address length and host bits
+        for node in nodes:
+            for cidr in node.pod_cidrs:
+                host_bits = cidr.max_prefixlen - cidr.prefixlen
+                prefixes = self._prefixes.setdefault((cidr.max_prefixlen // 8, host_bits), {})
+                prefixes[int(cidr.network_address) >> host_bits] = node.name
+
+    def node_of_pod(self, packed: bytes) -> str | None:
+        """Return the Node whose Pod CIDR contains the address."""
+        for (length, host_bits), prefixes in self._prefixes.items():
+            if length == len(packed) and (node := prefixes.get(int.from_bytes(packed) >> host_bits)):
+                return node
+        return None
+
+
 class ReservedIPs:
     """An immutable index of Node IPs and Pod CIDRs. Built lazily, possibly in a worker thread."""
 
@@ -25,11 +47,10 @@ class ReservedIPs:
 
     def by(self, text: str) -> str:
         """Describe the Node or Pod CIDR that owns the IP; return "" if it is free."""
-        ip = parse_ip(text)
-        for version, rest in self._sizes:
-            if version == ip.version and (found := self._parts.get((version, rest, int(ip) >> rest))):
-                return found
-        return ""
+        packed = parse_ip(text).packed
+        if node := self._index.node_ips.get(packed):
+            return f"that of Node {node}"
+        return f"a pod's on Node {node}" if (node := self._index.node_of_pod(packed)) else ""
 
     def bars(self, text: str) -> str:
         """Return why the IP cannot be an Egress IP, or "" if it can."""
@@ -45,17 +66,5 @@ class ReservedIPs:
         return self.by(text)
 
     @cached_property
-    def _parts(self) -> dict[tuple[int, int, int], str]:
-        """An index from (IP version, host bits, network prefix) to a description of the address's owner."""
-        parts: dict[tuple[int, int, int], str] = {}
-        for node in self._nodes:
-            for cidr in node.pod_cidrs:
-                rest = cidr.max_prefixlen - cidr.prefixlen
-                parts[cidr.version, rest, int(cidr.network_address) >> rest] = f"a pod's on Node {node.name}"
-            for ip in (*node.node_ips, *node.transport_ips):
-                parts[ip.version, 0, int(ip)] = f"that of Node {node.name}"
-        return parts
-
-    @cached_property
-    def _sizes(self) -> list[tuple[int, int]]:
-        return sorted({(version, rest) for version, rest, _ in self._parts})
+    def _index(self) -> AddressIndex:
+        return AddressIndex(self._nodes)

@@ -16,6 +16,7 @@ from typing import Protocol
 
 import msgspec
 
+from agent.core.nodes.annotation import annotate_node
 from agent.core.nodes.objects import EXCLUSION_ANNOTATION
 from agent.core.problems import Problem, ProblemReporter
 from agent.core.services import exclusion, objects
@@ -26,7 +27,6 @@ from agent.host.gateway import LinkNotFound
 from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Part
-from client.resources import NODES
 from client.rest import RestClient
 from runtime.health import Severity
 from runtime.tasks import Supervisor
@@ -67,11 +67,11 @@ class ExclusionReporter:
     """Sets this Node's EXCLUSION_ANNOTATION when it is needed, and writes the Events about the label."""
 
     def __init__(self, kube: RestClient, node: str) -> None:
-        self._kube, self._node = kube, node
+        self._node = node
         self._problems = ProblemReporter(kube, node, "service-external-ip-events", "v1", "Node")
         self._loop = ReconcileLoop(
             "exclusion-annotation",
-            self._annotate,
+            lambda: annotate_node(kube, node, {EXCLUSION_ANNOTATION: "true"}),
             expected=(ApiError, ConnectionFailed),
             at_start=False,
             cooldown=1,
@@ -87,10 +87,6 @@ class ExclusionReporter:
         self._problems.update({Problem(self._node, self._node, *each) for each in notes})
         if annotate:
             self._loop.trigger()
-
-    async def _annotate(self) -> None:
-        patch = {"metadata": {"annotations": {EXCLUSION_ANNOTATION: "true"}}}
-        await self._kube.patch(NODES.path(self._node, subresource="status"), patch)
 
 
 class ServiceController:

@@ -11,12 +11,12 @@ from ipaddress import ip_address
 
 import msgspec
 
+from agent.core.nodes.annotation import annotate_node
 from agent.core.nodes.objects import REFUSED_ANNOTATION, NodeFacts
 from agent.features.egress.model import Subnet
 from agent.features.egress.parts import HostAddresses
 from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
-from client.resources import NODES
 from client.rest import RestClient
 from runtime.health import Severity
 from runtime.loopclock import loop_time
@@ -104,5 +104,4 @@ class UnassignableIPReporter:
 
     async def _annotate(self) -> None:
         if (news := self.news()) is not None:
-            path = NODES.path(self._node, subresource="status")
-            await self._client.patch(path, {"metadata": {"annotations": news}})
+            await annotate_node(self._client, self._node, news)

@@ -9,6 +9,7 @@ import msgspec
 
 from agent.config import Settings
 from agent.core.interfaces import InterfaceStore
+from agent.core.nodes.annotation import annotate_node
 from agent.core.nodes.objects import REFUSED_ANNOTATION
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.results import ProgrammerError
@@ -23,7 +24,6 @@ from agent.features.egress.status import Report, Reporter
 from apis.antrea.egresses import EgressStatus
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
-from client.resources import NODES
 from client.rest import RestClient
 from runtime.health import Severity
 from runtime.pace import run_steps
@@ -157,6 +157,4 @@ class UnsupportedMode:
         reasons = {ip: self._host_problem[: max(1, _REASONS_SIZE // len(ips))] for ip in ips}
         if reasons != self._pools.refused.of(node):
             annotations = {REFUSED_ANNOTATION: msgspec.json.encode(reasons).decode() if reasons else None}
-            await self._kube.patch(
-                NODES.path(node, subresource="status"), {"metadata": {"annotations": annotations}}
-            )
+            await annotate_node(self._kube, node, annotations)

@@ -8,13 +8,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from agent.features.egress.hostips.devices import Device
-from agent.features.egress.hostips.ip_conflicts import IPConflictDetector
+from agent.features.egress.hostips.ip_conflicts import IPConflictDetector, send_frames
 from agent.host.netlink import Netlink
-from agent.host.sockets import sender
 from agent.net.model import IPAddress
 from agent.net.neighbors import announcement, question
 from runtime import log
@@ -93,7 +91,7 @@ class Announcer:
             await self._rivals.close()
 
     async def _send(self, ready: Mapping[IPAddress, _Due]) -> None:
-        """Send the due announcements and probes. Failures are only logged: normal resolution still works."""
+        """Send the due announcements and probes. If that fails, normal resolution still works."""
         frames: dict[Device, list[bytes]] = {}
         for ip, due in ready.items():
             mac = due.device.mac
@@ -102,10 +100,4 @@ class Announcer:
             if due.done >= _AT_ONCE and (own := self._own.get(ip.version)):
                 some.append(question(mac, ip.packed, own))
         for device, some in frames.items():
-            try:
-                async with sender(self._netlink, device.name) as sock:
-                    for frame in some:
-                        with suppress(BlockingIOError):
-                            sock.send(frame)
-            except (OSError, TimeoutError) as error:
-                logger.warning("Addresses cannot be announced from %s: %s", device.name, error)
+            await send_frames(self._netlink, device, some)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 
 from agent.features.egress.hostips.devices import Device
 from agent.host.claims import claim, open_claims
@@ -39,9 +40,7 @@ class IPConflictDetector:
         for place in set(places) - self._sockets.keys():
             device, version = place
             try:
-                sock = await self._netlink.run(
-                    lambda _, device=device, version=version: open_claims(device.name, version)  # type: ignore[misc]
-                )
+                sock = await self._netlink.call(partial(open_claims, device.name, version))
             except (OSError, TimeoutError) as error:
                 logger.warning("Failed to listen for IP conflicts on %s: %s", device.name, error)
                 continue
@@ -68,6 +67,17 @@ class IPConflictDetector:
                 self._heard(*found)
 
 
+async def send_frames(netlink: Netlink, device: Device, frames: Iterable[bytes]) -> None:
+    """Send announcements or probes. Failures are only logged."""
+    try:
+        async with sender(netlink, device.name) as sock:
+            for frame in frames:
+                with suppress(BlockingIOError):
+                    sock.send(frame)
+    except OSError as error:
+        logger.warning("Failed to send ARP or NDP packets from %s: %s", device.name, error)
+
+
 async def find_claims(
     netlink: Netlink, asked: Mapping[Device, Collection[IPAddress]], own: Mapping[int, IPAddress]
 ) -> dict[IPAddress, set[str]]:
@@ -78,6 +88,7 @@ async def find_claims(
     claims: dict[IPAddress, set[str]] = {ip: set() for ips in asked.values() for ip in ips}
     if not claims:
         return claims
+    sources = {version: ip.packed for version, ip in own.items()} | {4: bytes(4)}
 
     def heard(ip: IPAddress, mac: str) -> None:
         if ip in claims and len(claims[ip]) < _MAX_CLAIMS:
@@ -87,15 +98,10 @@ async def find_claims(
     try:
         await detector.listen({(device, ip.version) for device, ips in asked.items() for ip in ips})
         for device, ips in asked.items():
-            try:
-                async with sender(netlink, device.name) as sock:
-                    # The Node's address goes first, because a proxy may drop the end of a burst.
-                    for ip in sorted(ips, key=lambda ip: ip != own[ip.version]):
-                        source = bytes(4) if ip.version == 4 else own[6].packed
-                        with suppress(BlockingIOError):
-                            sock.send(question(device.mac, ip.packed, source))
-            except OSError as error:
-                logger.warning("Failed to probe for IP conflicts on %s: %s", device.name, error)
+            # The Node's address goes first, because a proxy may drop the end of a burst.
+            ordered = sorted(ips, key=lambda ip: ip != own[ip.version])
+            probes = (question(device.mac, ip.packed, sources[ip.version]) for ip in ordered)
+            await send_frames(netlink, device, probes)
         await asyncio.sleep(REPLY_TIMEOUT)
     finally:
         await detector.close()

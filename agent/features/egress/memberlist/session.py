@@ -14,6 +14,8 @@ from agent.features.egress.memberlist.losses import Losses
 from agent.features.egress.memberlist.messages import Endpoint
 from agent.features.egress.memberlist.sealing import Keyring
 from agent.features.egress.memberlist.streams import RequestHandler, Streams
+from runtime.loopclock import loop_time
+from runtime.timeouts import wait_for_event
 
 _MOST = 16  # concurrent outgoing TCP connections
 _GOODBYE = 0.5  # maximum seconds to broadcast a leave
@@ -88,19 +90,12 @@ class Session:
             self._gossip.tick(now)
             self._flush()
             if self._gossip.calm:
-                await self._rest()
+                self._stirred.clear()
+                await wait_for_event(self._stirred, loop_time() + self._gossip.rest)
                 due = time.monotonic()
                 continue
             due = max(due, now - timing.TICK) + timing.TICK  # skip missed ticks
             await asyncio.sleep(due - time.monotonic())
-
-    async def _rest(self) -> None:
-        self._stirred.clear()
-        timer = asyncio.get_running_loop().call_later(self._gossip.rest, self._stirred.set)
-        try:
-            await self._stirred.wait()
-        finally:
-            timer.cancel()
 
     def _flush(self) -> None:
         """Send the state machine's queued packets, start its TCP exchanges and report changes."""
