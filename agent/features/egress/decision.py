@@ -84,9 +84,9 @@ def decide(
         LocalIP(ip, mark, decision.links.get(ip), bandwidths.get(ip), ip in rebinding)
         for ip, mark in marks.items()
     )
-    pods = (
-        route_pods(by_age, node, places, marks, groups, interfaces, alive, zones, number_of) if groups else ()
-    )
+    if not groups:
+        return decision
+    pods = route_pods(by_age, node, places, marks, groups, interfaces, alive, zones, number_of)
     return union([decision, *(part for _, part in pods)])
 
 

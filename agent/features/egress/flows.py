@@ -108,10 +108,13 @@ class EgressFlows:
             yield
 
     def _part(self, name: str, source: Any, make: Callable[[Any], _Recipes]) -> _Recipes:
-        """Return ``make(source)``, which is cached while the source is the same."""
-        if name not in self._parts or self._parts[name][0] != (source, self._ends):
-            self._parts[name] = (source, self._ends), make(source)
-        return self._parts[name][1]
+        """Return ``make(source)``. Unchanged recipes keep their identity, which makes comparing fast."""
+        known, recipes = self._parts.get(name, (None, {}))
+        if known != (source, self._ends):
+            made = make(source).items()
+            recipes = {owner: recipes[owner] if recipes.get(owner) == new else new for owner, new in made}
+            self._parts[name] = (source, self._ends), recipes
+        return recipes
 
     def _remote_ips(self) -> set[IPAddress]:
         return set[IPAddress]().union(*self._remote.values())

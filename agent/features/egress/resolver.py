@@ -139,7 +139,8 @@ class Resolver:
 
     def _touch(self, egress: Egress) -> None:
         self.changed.add(egress.key)
-        self._dirty_ips[egress.packed] = min(egress.age, self._dirty_ips.get(egress.packed, egress.age))
+        ip, age = egress.packed, egress.age
+        self._dirty_ips[ip] = min(age, self._dirty_ips.get(ip, age))
         self._dirty_pods.update(self._members.get(egress.name, ()))
 
     def _affected_keys(
