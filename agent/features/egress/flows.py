@@ -45,6 +45,7 @@ class EgressFlows:
         self._parts: dict[str, tuple[object, _Recipes]] = {}  # with their source; one for each Pod interface
         self._remote: dict[str, set[IPAddress]] = {}  # by interface, the IPs to which it tunnels
         self._ends: Mapping[IPAddress, IPAddress | None] = {}  # a copy of ``ends`` that ``_parts`` share
+        self._dirty: set[str] = set()  # the owners in parts that have changed
         self._built: _Recipes = {}
         self._undeclared: dict[str, list[Flow]] = {}  # the built flows that ``apply`` has not seen
         self._excepted: set[IPNetwork] = set()
@@ -91,29 +92,31 @@ class EgressFlows:
             routes[route.pod.name].append(route)
         self._ends = self._ends if self._ends == self.ends else dict(self.ends)
         for name in self._remote.keys() - routes.keys():
-            del self._parts[name], self._remote[name]
+            self._dirty.update(self._parts.pop(name)[1])
+            del self._remote[name]
         recipes: _Recipes = {}
         for name, own in routes.items():
             recipes |= self._part(name, own, self._pod_recipes)  # Pods can share an owner
             yield
         recipes |= self._part("/local", list(ips), self._local_recipes)
         recipes |= self._part("/remote", self._remote_ips(), self._remote_recipes)
-        for owner in changed_keys(self._built, recipes):
-            if owner in recipes:
-                make, *arguments = self._built[owner] = recipes[owner]
-                self._undeclared[owner] = list(make(*arguments))
-            else:
+        while self._dirty:
+            owner = self._dirty.pop()
+            if owner not in recipes:
                 self._built.pop(owner, None)
                 self._undeclared[owner] = []
+            elif recipes[owner] != self._built.get(owner):
+                make, *arguments = self._built[owner] = recipes[owner]
+                self._undeclared[owner] = list(make(*arguments))
             yield
 
     def _part(self, name: str, source: Any, make: Callable[[Any], _Recipes]) -> _Recipes:
-        """Return ``make(source)``. Unchanged recipes keep their identity, which makes comparing fast."""
+        """Return ``make(source)``. If the source has changed, mark the owners that differ as dirty."""
         known, recipes = self._parts.get(name, (None, {}))
         if known != (source, self._ends):
-            made = make(source).items()
-            recipes = {owner: recipes[owner] if recipes.get(owner) == new else new for owner, new in made}
+            before, recipes = recipes, make(source)
             self._parts[name] = (source, self._ends), recipes
+            self._dirty.update(changed_keys(before, recipes))
         return recipes
 
     def _remote_ips(self) -> set[IPAddress]:
