@@ -26,7 +26,6 @@ MAX_ADDRESSES: Final = 512  # in one AddressQuery
 MAX_LATE_NODES: Final = 2000  # for one Pod
 MAX_REASSIGNED: Final = 2048  # addresses in one Checkpoint
 BURST: Final = 5  # urgent acknowledgements that an agent may send without a pause
-CONNECT_RATE: Final = 150  # agents a second that a controller is expected to synchronize
 MAX_POSTPONEMENT: Final = 60  # seconds
 MAX_AGENT_MESSAGE: Final = 1 << 20  # bytes
 MAX_CONTROLLER_MESSAGE: Final = 16 << 20
@@ -54,11 +53,6 @@ def routine_interval(nodes: int) -> float:
 def longest_wait(nodes: int) -> float:
     """Return the most seconds that a new Pod waits for other Nodes before it starts with holds."""
     return 2.0 + 2 * acknowledgement_interval(nodes)
-
-
-def report_postponement(absent_agents: int) -> int:
-    """Return the seconds for which agents postpone their reports while this many others connect."""
-    return min(max(0, absent_agents) // CONNECT_RATE, MAX_POSTPONEMENT)
 
 
 class _Struct(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
@@ -95,8 +89,8 @@ class Checkpoint(_Struct, frozen=True):
     ``reassigned`` has the addresses that Pods have taken or released in the batch, or in all batches that a
     resumed watch has missed. It is None if they are too many, or if the controller does not report them.
 
-    ``postpone_reports`` is set only at the start of a watch: the seconds for which the agent should send no
-    status or statistics, because other agents have yet to connect.
+    ``postpone_reports`` is the seconds for which the agent should send no status or statistics, because many
+    other agents are connecting.
     """
 
     position: Position = Position()

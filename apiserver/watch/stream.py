@@ -30,8 +30,8 @@ JOIN_BYTES = 16 * 1024
 """Frames are batched up to about one TLS record. Larger writes would permanently grow OpenSSL's buffers, on
 each of thousands of connections."""
 
-PIECE_BYTES = 256 * 1024
-"""A frame that is longer is written in pieces of this size."""
+PIECE_BYTES = 64 * 1024
+"""A frame that is longer is written in pieces of this size. Copies of larger ones would need fresh pages."""
 
 STUCK_SECONDS = 30.0
 """A write that is blocked for this long ends the watch, to free its queued events."""

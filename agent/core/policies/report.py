@@ -114,9 +114,10 @@ class Reporter:
         self._loop.trigger_now()  # skip the backoff: this may be another controller
 
     def postpone(self, seconds: float) -> None:
-        """Send no reports for this long, at the controller's request."""
-        if seconds > 0:
-            self._postponed_until = loop_time() + min(seconds, holds.MAX_POSTPONEMENT)
+        """Send no reports for this long, at the controller's request. This replaces its last request."""
+        if self.is_postponed and self._pending:
+            self._loop.trigger()
+        self._postponed_until = loop_time() + min(seconds, holds.MAX_POSTPONEMENT) if seconds > 0 else 0.0
 
     @property
     def is_postponed(self) -> bool:
@@ -137,10 +138,11 @@ class Reporter:
         """Send all pending status reports. Stop at the first failure, leaving the rest pending."""
         if not self._pending:
             return
-        if self.is_postponed:
-            await asyncio.sleep(self._postponed_until - loop_time())
         if delay := longest_delay(self._cluster_size()):
             await asyncio.sleep(random.uniform(0, delay))
+        if self.is_postponed:
+            self._loop.trigger_after(self._postponed_until - loop_time())
+            return
         sink = await self._connect()
         while self._pending and self._together:
             await self._send_together(sink)

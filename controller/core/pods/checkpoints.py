@@ -14,7 +14,6 @@ from apis.controlplane.holds import (
     Checkpoint,
     Position,
     longest_wait,
-    report_postponement,
     routine_interval,
     version_of,
 )
@@ -30,6 +29,7 @@ from computation.peers import addresses_in, addresses_of, peer_groups
 from controller.core.informers.inputs import Key, Operation
 from controller.core.informers.markers import Markers
 from controller.core.informers.watches import Watches, name_of
+from controller.core.pods.arrivals import Arrivals
 from controller.core.pods.progress import Progress
 from controller.core.pods.reassigned import ReassignedAddresses
 from controller.core.pods.stale import Removal, StaleAddresses
@@ -60,8 +60,9 @@ class Checkpoints:
         self.pods = PodTracker(graph, progress, markers.uid)
         self.stale = StaleAddresses(progress)
         self.current = Checkpoint(reassigned=())  # of the last published batch
+        self._arrivals = Arrivals(lambda: len(self.pods.addresses.cidrs) - len(progress.acknowledged.values))
         self._reassigned = ReassignedAddresses()
-        self._frames: dict[bool, bytes] = {}  # of ``current``, by urgency
+        self._frames: dict[tuple[bool, int], bytes] = {}  # of ``current``, by urgency and postponement
         self._awaited: set[str] = set()  # the Nodes that new Pods wait for, until they are sent those Pods
         # Called after each batch, with the Nodes whose Pods have changed addresses.
         self.listeners: list[Callable[[Set[str]], None]] = []
@@ -80,25 +81,28 @@ class Checkpoints:
         watches.applications[_RELEASE] = lambda key, _: self.pods.release_disconnected(key[1])
         progress.acknowledged.listeners.append(self._release_if_disconnected)
 
+    def of(self, node: str, since: int = 0) -> bytes:
+        """Return the encoded checkpoint for a Node's stream, which may resume from the version ``since``."""
+        urgent, postponement = variant = node in self._awaited, self._arrivals.remaining_seconds()
+        lingering = self.pods.lingering.get(node, {})
+        is_shared = not (lingering or since)
+        if is_shared and variant in self._frames:
+            return self._frames[variant]
+        frame = replace(
+            self.current,
+            ended=tuple(each.pod for each in lingering.values()),
+            urgent=urgent,
+            reassigned=self._reassigned.since(since) if since else self.current.reassigned,
+            postpone_reports=postponement,
+        ).frame()
+        if is_shared:
+            self._frames[variant] = frame
+        return frame
+
     def first(self, node: str, since: int) -> bytes:
-        """Return the encoded first checkpoint of a Node's stream, which may resume from a version."""
-        absent = len(self.pods.addresses.cidrs) - len(self.progress.acknowledged.values)
-        reassigned = self._reassigned.since(since) if since else self.current.reassigned
-        postponement = report_postponement(absent)
-        return replace(self._personal(node), reassigned=reassigned, postpone_reports=postponement).frame()
-
-    def _personal(self, node: str) -> Checkpoint:
-        ended = tuple(each.pod for each in self.pods.lingering.get(node, {}).values())
-        return replace(self.current, ended=ended, urgent=node in self._awaited)
-
-    def of(self, node: str) -> bytes:
-        """Return the encoded current checkpoint of a Node."""
-        if self.pods.lingering.get(node):
-            return self._personal(node).frame()
-        urgent = node in self._awaited
-        if urgent not in self._frames:
-            self._frames[urgent] = replace(self.current, urgent=urgent).frame()
-        return self._frames[urgent]
+        """Like `of`, for a new stream."""
+        self._arrivals.note(node)
+        return self.of(node, since)
 
     def is_overdue(self, node: str) -> bool:
         """Return whether a Node lacks changes of Pods that a healthy agent would have acknowledged."""

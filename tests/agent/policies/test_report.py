@@ -83,8 +83,10 @@ async def test_report_is_retried_every_3_seconds_during_outage(monkeypatch) -> N
     assert reporter.reported == 0
 
 
-@pytest.mark.parametrize(("requested", "delay"), [(0, GATHER), (20, 20), (10**9, 60)])
-async def test_controller_can_postpone_reports_by_up_to_a_minute(requested, delay) -> None:
+@pytest.mark.parametrize(
+    ("requests", "delay"), [([0], 0), ([20], 20), ([10**9], 60), ([20, 20], 21), ([20, 5], 6), ([20, 0], 1)]
+)
+async def test_the_controllers_last_request_postpones_reports_by_up_to_a_minute(requests, delay) -> None:
     connected = asyncio.Event()
 
     async def connect() -> None:
@@ -93,13 +95,13 @@ async def test_controller_can_postpone_reports_by_up_to_a_minute(requested, dela
 
     reporter = Reporter("n", connect, lambda _: True)
     running = asyncio.create_task(reporter.run())
-    reporter.postpone(requested)
-    reporter.postpone(0)  # as in every later checkpoint
-    assert reporter.is_postponed == bool(requested)
     reporter.put([Realization("p", 1, "")])
+    for second, seconds in enumerate(requests):
+        await asyncio.sleep(second)
+        reporter.postpone(seconds)
     await connected.wait()
     running.cancel()
-    assert (loop_time(), reporter.is_postponed) == (pytest.approx(delay), False)
+    assert (loop_time(), reporter.is_postponed) == (pytest.approx(delay, abs=3 * GATHER), False)
 
 
 async def test_a_policy_is_reported_only_after_cached_flows_are_revalidated() -> None:

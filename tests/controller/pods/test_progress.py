@@ -2,12 +2,10 @@
 
 import asyncio
 
-import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.controlplane.holds import CONNECT_RATE, Acknowledgement, Checkpoint, Position
-from apis.envelope import ProtobufWatchDecoder
+from apis.controlplane.holds import Acknowledgement, Position
 from controller.core.pods.progress import Progress
 from controller.core.pods.stale import Removal, StaleAddresses
 from controller.core.replicas.replication import ReportReplicator
@@ -60,18 +58,3 @@ def test_pruning_keeps_exactly_the_removals_that_a_node_has_not_acknowledged(set
     for node in NODES:  # a removal that was kept now counts again
         progress.forget(node)
     assert any(stale.groups(b"address")) == any(settled.get(node, 0) < version for node in group)
-
-
-async def test_only_the_first_checkpoint_postpones_reports_and_only_while_agents_are_absent(replica):
-    def postponement(frame):
-        (event,) = ProtobufWatchDecoder(1 << 20).feed(frame)
-        return msgspec.json.decode(event.object, type=Checkpoint).postpone_reports
-
-    replica.settles = False
-    for number in range(2 * CONNECT_RATE):
-        await replica.event("nodes", f"absent-{number}")
-    await replica.settle()
-    assert postponement(replica.checkpoints.first("n1", 0)) == 2
-    assert postponement(replica.checkpoints.of("n1")) == 0
-    await replica.acknowledge(*(f"absent-{number}" for number in range(2 * CONNECT_RATE)))
-    assert postponement(replica.checkpoints.first("n1", 0)) == 0

@@ -72,7 +72,7 @@ async def test_a_resumed_watch_gets_the_addresses_that_it_missed_unless_they_are
     for ip in (A, B, C):
         await replica.put(ip, "n1", ip, run="job")
         versions.append(replica.stores.version)
-    assert [listed(replica.checkpoints.first("n2", each)) for each in versions] == [None, [B, C], [C], []]
+    assert [listed(replica.checkpoints.of("n2", each)) for each in versions] == [None, [B, C], [C], []]
 
 
 async def test_a_batch_with_too_many_addresses_says_that_they_are_unknown(replica, two_at_most):

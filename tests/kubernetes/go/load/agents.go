@@ -253,6 +253,9 @@ func (a *agent) read(ctx context.Context, received func(frame []byte)) {
 			a.changed.raise()
 		}
 		received(frame)
+		if len(frame) > 64<<10 { // thousands of agents would each keep a buffer for all Node summaries
+			stream.buffer = nil
+		}
 	}
 }
 
@@ -315,7 +318,7 @@ func (a *agent) postponement() float64 {
 }
 
 func (a *agent) reportStatus() {
-	for a.changed.wait(a.ctx) && a.sleep(a.postponement()) {
+	for a.changed.wait(a.ctx) {
 		for delay, backoff := 0.05+a.Spread*rand.Float64(), 5.0; a.sleep(delay) && !a.sendPending(); {
 			delay, backoff = jitter(backoff), min(2*backoff, 300)
 		}
@@ -323,6 +326,10 @@ func (a *agent) reportStatus() {
 }
 
 func (a *agent) sendPending() bool {
+	if seconds := a.postponement(); seconds > 0 {
+		time.AfterFunc(duration(seconds), a.changed.raise)
+		return true
+	}
 	var names, reports []string
 	a.mutex.Lock()
 	awaited := a.awaited

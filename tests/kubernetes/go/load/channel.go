@@ -115,9 +115,10 @@ func (c *channel) realize(document []byte) {
 	if json.Unmarshal(document, &checkpoint) != nil || json.Unmarshal(checkpoint.Position, &position) != nil {
 		panic("invalid checkpoint: " + string(document))
 	}
-	if checkpoint.PostponeReports > 0 {
-		c.postponed.Store(time.Now().Add(duration(checkpoint.PostponeReports)).UnixNano())
+	if c.postponement() > 0 {
+		defer c.changed.raise()
 	}
+	c.postponed.Store(time.Now().Add(duration(checkpoint.PostponeReports)).UnixNano())
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.position, c.version, c.minVersion = checkpoint.Position, position.Version, checkpoint.MinVersion
