@@ -31,7 +31,7 @@ from antctl.kube.merge import merge
 from runtime.version import VERSION
 
 # The memory request of antrea-ovs with AF_XDP. The Helm chart computes the same.
-OVS_MIB, AFXDP_PORT_MIB, AFXDP_UPLINKS = 128, 84, 2
+OVS_MIB, AFXDP_PORT_MIB, AFXDP_UPLINKS = 128, 84, 1
 
 
 def build(

@@ -145,7 +145,7 @@ def test_chaining_on_the_userspace_datapath_of_an_old_cluster() -> None:
 
 @pytest.mark.parametrize(
     ("keys", "memory"),
-    [("segmentationOffload", "128Mi"), ("afxdp", "632Mi"), ("afxdp, afxdpMaxPods: 0", "296Mi")],
+    [("segmentationOffload", "128Mi"), ("afxdp", "548Mi"), ("afxdp, afxdpMaxPods: 0", "212Mi")],
 )
 def test_afxdp_ports_raise_the_memory_request(keys: str, memory: str) -> None:
     settings = Settings({"antrea-agent.conf": f"{{ovsDatapathType: netdev, ovsAcceleration: {keys}}}"})

@@ -227,8 +227,8 @@ def test_what_cannot_work_is_refused(settings: str, said: str) -> None:
     ("settings", "memory"),
     [
         (OFFLOAD, "128Mi"),
-        (AF_XDP, "632Mi"),
-        (f"{AF_XDP},ovs.afxdpMaxPods=0", "296Mi"),
+        (AF_XDP, "548Mi"),
+        (f"{AF_XDP},ovs.afxdpMaxPods=0", "212Mi"),
         (f"{AF_XDP},agent.antreaOVS.resources.requests.memory=1Gi", "1Gi"),
     ],
 )

@@ -174,7 +174,7 @@ agent:
     extraEnv: {}
     logFileMaxSize: 100
     logFileMaxNum: 4
-    # With ovs.acceleration afxdp, a request of 128Mi grows by 84Mi for each port: afxdpMaxPods, and two uplinks.
+    # With ovs.acceleration afxdp, a request of 128Mi grows by 84Mi for each port: afxdpMaxPods, and the uplink.
     resources: {requests: {cpu: 200m, memory: 128Mi}}
     # With ovs.datapathType netdev it is always privileged.
     securityContext: {privileged: false, capabilities: [NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK]}

@@ -37,7 +37,7 @@
 {{- if eq (toString $agentFile.ovsAcceleration) "afxdp" }}
   {{- $ovs := first (get $objects "DaemonSet/kube-system/antrea-ovs").spec.template.spec.containers }}
   {{- if eq (dig "requests" "memory" "" $ovs.resources | toString) "128Mi" }}
-    {{- $memory := printf "%dMi" (add 128 (mul 84 (add 2 (dig "afxdpMaxPods" 4 $agentFile)))) }}
+    {{- $memory := printf "%dMi" (add 128 (mul 84 (add 1 (dig "afxdpMaxPods" 4 $agentFile)))) }}
     {{- $_ := set $ovs "resources" (mergeOverwrite (deepCopy $ovs.resources) (dict "requests" (dict "memory" $memory))) }}
   {{- end }}
 {{- end }}
