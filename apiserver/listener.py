@@ -32,8 +32,8 @@ from runtime.errors import ConfigurationError
 
 _log = logging.getLogger(__name__)
 
-_ACCEPT_AT_ONCE = 128  # many: a health check cannot overtake others in the kernel's backlog
-_START_AT_ONCE = 16
+_ACCEPT_AT_ONCE = 512  # many: a health check cannot overtake others in the kernel's backlog
+_START_AT_ONCE = 64  # a start takes three loop iterations
 _EXPIRE_SECONDS = 0.1  # between checks for connections that have waited too long
 _ACCEPT_AGAIN_SECONDS = 0.05
 _SPARE_DESCRIPTORS = 256  # reserved for uses other than client connections

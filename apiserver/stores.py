@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from apis.controlplane.holds import CHECKPOINT
@@ -124,6 +124,7 @@ class Stores:
         self._whole.set()
         self._marked: dict[str, set[Follower]] = {}  # the multiplexed watches by node
         self._notified: set[str] = set()  # see `take_notified_nodes`
+        self._deferred: set[Callable[[], None]] = set()  # see `defer`
 
     # --- the writers' side ---
 
@@ -207,6 +208,15 @@ class Stores:
             yield
         finally:
             self._whole.set()
+            while self._deferred:
+                self._deferred.pop()()
+
+    def defer(self, call: Callable[[], None]) -> bool:
+        """Schedule a call for the end of the current batch. Return False if there is no batch."""
+        if self._whole.is_set():
+            return False
+        self._deferred.add(call)
+        return True
 
     async def whole(self) -> None:
         """Wait until no batch of changes is partly published, so that reads are consistent."""

@@ -20,8 +20,7 @@ SLICE_SECONDS = 0.005
 SORTED_AT_ONCE = 2048
 WAKE_AT_ONCE = 128
 BEGIN_AT_ONCE = 8  # tasks that a Turnstile wakes for each slice
-MAX_SLICES_AT_ONCE = 20
-MAX_INITIAL_SLICES = 8
+MAX_SLICES_AT_ONCE = 8  # for each kind of work; a health check needs about seven loop iterations
 URGENT_SHARE = 2 / 3  # below 1, or two urgent jobs would keep lengthening each other's turns
 
 
@@ -192,7 +191,7 @@ class WatchScheduler:
 
     def __init__(self) -> None:
         self._live: deque[Callable[[], None]] = deque()
-        self._initial = Turnstile(MAX_INITIAL_SLICES)
+        self._initial = Turnstile(MAX_SLICES_AT_ONCE)
         self._scheduled = False
         self._until: float | None = None  # None: the slice starts at the next due()
 

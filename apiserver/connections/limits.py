@@ -21,6 +21,9 @@ from dataclasses import dataclass, field
 YOUNG_SECONDS = 2.0
 """The age in seconds at which a handshake counts as stalled. A thousand agents may connect at once."""
 
+URGENT_STARTS = 4
+"""Further starts for urgent addresses, so that a health check waits for no other connection."""
+
 UNFAIR = 4
 """An address with this many times as many handshakes as a new client loses one, even if none has stalled."""
 
@@ -76,7 +79,8 @@ class _Peer:
 class Connections:
     """Admits connections within ``total`` and ``per_peer``, and schedules their handshakes.
 
-    At most ``starts`` connections are between getting their turn and the call of `started`.
+    At most ``starts`` connections are between getting their turn and the call of `started`, and a few more
+    from urgent addresses.
     """
 
     def __init__(
@@ -139,7 +143,9 @@ class Connections:
 
     def _grant(self) -> None:
         """Give free handshake slots to urgent addresses, then to those that hold the fewest."""
-        while self._ready and self.shaking < self._handshakes and len(self._starting) < self._starts:
+        while self._ready and self.shaking < self._handshakes:
+            if len(self._starting) >= self._starts + (URGENT_STARTS if self._urgent else 0):
+                return
             address, fewest = "", None
             for name, peer in (self._urgent or self._ready).items():
                 if fewest is None or len(peer.shaking) < len(fewest.shaking):

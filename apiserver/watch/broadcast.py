@@ -18,6 +18,7 @@ from runtime.pace import WatchScheduler
 TEXT_BYTES = 16 * 1024
 """The largest broadcast: one TLS record. Each stream sends larger batches itself."""
 
+_HELD_EVENTS = 16  # an agent starts to receive a larger batch before its checkpoint
 _LOOK_AFTER = 16  # members between time checks
 
 Send = Callable[[bytes], bool]
@@ -31,6 +32,9 @@ def chunk(data: bytes) -> bytes:
 
 class Registry(Protocol):
     """Subscribes watchers and groups to changes."""
+
+    def defer(self, call: Callable[[], None]) -> bool:
+        """Schedule a call for the end of the current batch. Return False if there is no batch."""
 
     def register(self, follower: Watcher | WatcherGroup) -> None: ...
 
@@ -80,8 +84,13 @@ class WatcherGroup:
 
     def offer(self, entry: Entry) -> None:
         event = self.interest.event(entry)
-        if event:
-            self.queue((event, entry))
+        if not event:
+            return
+        self._due.append((event, entry))
+        # A few events wait for the checkpoint that ends their batch, and share its write.
+        can_wait = self.interest.checkpoints and len(self._due) <= _HELD_EVENTS
+        if not (can_wait and self._registry.defer(self._wake)):
+            self._wake()
 
     def offer_bookmark(self, version: int) -> None:
         self.queue((BOOKMARK, version))
@@ -91,7 +100,10 @@ class WatcherGroup:
 
     def queue(self, due: Due) -> None:
         self._due.append(due)
-        if not self._woken:
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._due and not self._woken:
             self._woken = True
             self._turns.wake(self._turn)
 

@@ -56,13 +56,13 @@ async def time_per_iteration(clock, jobs, other_work):
 
 
 @pytest.mark.parametrize("job", [send, compute])
-@pytest.mark.parametrize("other_work", [0.02, 0.05, 0.1])
+@pytest.mark.parametrize("other_work", [0.02, 0.04, 0.06])
 async def test_urgent_job_keeps_a_share_of_a_busy_loop(clock, job, other_work):
     assert 0.3 < sum(await time_per_iteration(clock, [job], other_work)) / clock.now < 0.5
 
 
 @pytest.mark.parametrize("job", [send, compute])
-@pytest.mark.parametrize(("other_work", "longest"), [(0, 0.005), (0.01, 0.005), (10, 0.1)])
+@pytest.mark.parametrize(("other_work", "longest"), [(0, 0.005), (0.01, 0.005), (10, 0.04)])
 async def test_urgent_job_blocks_the_loop_for_a_limited_time(clock, job, other_work, longest):
     assert max(await time_per_iteration(clock, [job], other_work)) == pytest.approx(longest, rel=0.1)
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 from aiohttp import web
 
-from apiserver.connections.limits import Connections, source
+from apiserver.connections.limits import URGENT_STARTS, Connections, source
 from apiserver.listener import HttpListener, Limits
 from tests.support.waiting import API_ERRORS, eventually
 
@@ -25,13 +25,18 @@ def test_a_health_check_overtakes_5000_agents_and_all_get_their_turn(kubelet: st
     queue = connections(starts=8)
     agents = [queue.opened(f"10.0.{number >> 8}.{number & 255}") for number in range(5000)]
     probe = queue.opened(source((kubelet, 40000)))
-    queue.started(agents[0])
     assert probe.turn.is_set()
     assert sum(agent.turn.is_set() for agent in agents) == 8
     for agent in agents:
         assert agent.turn.is_set()
         queue.established(agent)
     assert (queue.refused, queue.evicted) == (0, 0)
+
+
+def test_urgent_addresses_get_only_a_few_more_starts() -> None:
+    queue = connections(starts=8)
+    local = [queue.opened("127.0.0.1") for _ in range(100)]
+    assert sum(each.turn.is_set() for each in local) == 8 + URGENT_STARTS
 
 
 def test_an_address_with_many_connections_takes_turns_with_others() -> None:
@@ -54,12 +59,12 @@ async def test_the_listener_serves_localhost_before_a_crowd_that_connected_earli
     listener = HttpListener(handle, Limits(queue_seconds=600))
     address = await listener.listen("127.0.0.1", 0)
     with ExitStack() as stack:
-        for last in range(120, 0, -1):  # all are in the backlog before the event loop runs again
+        for last in range(250, 0, -1):  # all are in the backlog before the event loop runs again
             client = socket.create_connection(address, source_address=(f"127.0.0.{last}", 0))
             stack.enter_context(client).sendall(b"GET / HTTP/1.0\r\n\r\n")
-        await eventually(lambda: len(served) == 120, "all are served")
+        await eventually(lambda: len(served) == 250, "all are served")
     await listener.close()
-    assert served.index("127.0.0.1") < 48
+    assert served.index("127.0.0.1") < 100
 
 
 async def test_a_connection_that_waits_too_long_is_closed_unless_it_is_urgent() -> None:

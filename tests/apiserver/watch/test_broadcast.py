@@ -189,6 +189,25 @@ def _settled(text: bytes) -> list[bytes]:
     ]
 
 
+@pytest.mark.parametrize(("changes", "is_held"), [(1, True), (16, True), (17, False)])
+def test_a_few_events_wait_for_the_end_of_their_batch_even_without_a_checkpoint(
+    monkeypatch, changes, is_held
+):
+    stores, turns, writes = Stores(), Turns(), []
+    monkeypatch.setattr(stores.audiences, "_turns", turns)
+    watcher = Watcher(Selection(node="n1"), markers=True, checkpoints=True)
+    stores.watch(["groups"], watcher.selection, None, watcher)
+    stores.audiences.of(watcher, Encoder()).join(watcher, lambda data: writes.append(data) or True)
+    with stores.batch():
+        stores.publish(
+            Change("groups", None, Thing(str(n), 0, {}, frozenset({"n1"}))) for n in range(changes)
+        )
+        turns.take(1)
+        assert len(writes) == (0 if is_held else 1)
+    turns.take(1)
+    assert [each.count(b"ADDED") for each in writes] == [changes]
+
+
 def test_those_who_leave_together_do_so_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """With thousands of changes each, a thousand of them would hold everybody up for a second."""
     stores, turns, encoder = Stores(), Turns(), Encoder()
