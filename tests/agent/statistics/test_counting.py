@@ -52,6 +52,7 @@ class Node:
                 on_state=lambda callback: None,
                 synced=asyncio.Event(),
                 connected=True,
+                reporter=SimpleNamespace(is_postponed=False),
                 reconciler=SimpleNamespace(installed=[rule]),
                 cache=SimpleNamespace(place=lambda name: None),
             ),
@@ -84,6 +85,17 @@ async def test_what_is_counted_while_the_watch_is_broken_is_told_when_it_goes_on
     node.agent.policies.connected, node.packets = False, 5
     await statistics._count()
     node.agent.policies.connected = True
+    await statistics._count()
+    assert node.served() == 5
+
+
+async def test_counts_are_reported_after_a_postponement(node: Node) -> None:
+    statistics = PolicyStatistics(node.agent)
+    await statistics._count()
+    node.agent.policies.reporter.is_postponed, node.packets = True, 5
+    await statistics._count()
+    assert node.served() == 0
+    node.agent.policies.reporter.is_postponed = False
     await statistics._count()
     assert node.served() == 5
 
