@@ -46,7 +46,7 @@ OTHER_KEYS = {
         ipsec.udpEncapsulation memberlist.gossipFailureTimeout multicluster.gatewayFailureTimeout
         namespaceLimits newPodsWithoutController nodeName packetCapture policyWaitTimeout protectNFTables
         runDir secondaryNetwork.namespaceIsolation secondaryNetwork.pciDevicesDir
-        secondaryNetwork.podResourcesSocket tunnelName
+        secondaryNetwork.podResourcesSocket tunnelName afxdpMaxPods ovsAcceleration
         enableIPSecTunnel L7FlowExporter multicastInterfaces multicluster.enable nplPortRange featureGates
     """,
     CONTROLLER: """
