@@ -8,10 +8,12 @@ the Node runs without acceleration.
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from pyroute2 import IPRoute
@@ -31,6 +33,7 @@ logger = log.get(__name__)
 
 RESTART_TIMEOUT = 30.0  # seconds
 _POLL = 0.05  # seconds
+_MIN_FREE_BYTES, _MIN_FREE_FILES = 1 << 20, 32  # for ovs-vswitchd's PID file, sockets and OVSDB transactions
 OLDEST_OVS = (3, 5, 0)  # earlier versions cannot segment the packets of their own tunnels
 OLDEST_OVS_FOR_IPV6 = (3, 5, 1)  # 3.5.0 gives UDP datagrams that leave through the gateway a wrong checksum
 
@@ -53,6 +56,18 @@ def version_problem(version: str, *, ipv6: bool) -> str:
     )
 
 
+def space_problem(run_dir: Path) -> str:
+    """Return why ovs-vswitchd might not start again after an exit, or an empty string. Blocks."""
+    usage = os.statvfs(run_dir)  # a total of 0 means that there is no limit
+    lacks_bytes = usage.f_blocks and usage.f_bfree * usage.f_frsize < _MIN_FREE_BYTES
+    if not lacks_bytes and not (usage.f_files and usage.f_ffree < _MIN_FREE_FILES):
+        return ""
+    return (
+        f"ovs-vswitchd must restart to change ovsAcceleration, but the file system of {run_dir} is full. "
+        "Free some space."
+    )
+
+
 class AccelerationSwitch:
     """Changes the mode while the agent starts. Its methods raise OSError or TimeoutError."""
 
@@ -63,7 +78,7 @@ class AccelerationSwitch:
 
     async def apply(self) -> Outcome:
         """Enter the configured mode if it can work, and otherwise leave any other."""
-        refusal = await self._version_problem()
+        refusal = await self._refusal()
         if self._configured is Acceleration.SEGMENTATION_OFFLOAD and not refusal:
             await self._turn_offload_on()
         elif await asyncio.to_thread(lambda: self._files.requested.exists() or self._files.enabled.exists()):
@@ -75,7 +90,15 @@ class AccelerationSwitch:
 
     async def check(self) -> Outcome:
         """Return the outcome for the running ovs-vswitchd, without changing anything."""
-        return self._outcome(await self._version_problem())
+        return self._outcome(await self._refusal())
+
+    async def _refusal(self) -> str:
+        """Return why the Node cannot enter the configured mode, or an empty string."""
+        mode = self._configured
+        if (problem := await self._version_problem()) or mode is Acceleration.NONE:
+            return problem
+        needs_restart = self._has_offload() != (mode is Acceleration.SEGMENTATION_OFFLOAD)
+        return await asyncio.to_thread(space_problem, self._database.run_dir) if needs_restart else ""
 
     def _outcome(self, refusal: str) -> Outcome:
         mode = self._configured
@@ -131,6 +154,9 @@ class AccelerationSwitch:
             )
             return
         await asyncio.to_thread(self._files.requested.unlink, missing_ok=True)
+        if self._has_offload() and (full := await asyncio.to_thread(space_problem, self._database.run_dir)):
+            logger.error("Open vSwitch keeps segmentation offload: %s Then restart the agent", full)
+            return
         await self._restart(with_offload=False)
 
     async def _restart(self, *, with_offload: bool) -> None:
