@@ -221,9 +221,12 @@ class Underlay:
         await self._bridge.wait_ofport(DEVICE)
         if self._has_uplink:
             await uplink.ensure_uplink(self._bridge, self._netlink, MAC, mtu)
-        await self._netlink.run(lambda ipr: self._configure(ipr, mtu))
+        index = await self._netlink.run(lambda ipr: self._configure(ipr, mtu))
+        if self._has_uplink and index not in self._host.links:  # watch the new pair
+            self._host.notify()
 
-    def _configure(self, ipr: IPRoute, mtu: int) -> None:
+    def _configure(self, ipr: IPRoute, mtu: int) -> int:
+        """Configure the devices, and return the index of the kernel's end. Runs in the netlink thread."""
         link_index(ipr, DEVICE)  # raises if the device does not exist yet
         settings = {
             f"net/ipv{version}/conf/{device}/{key}": value
@@ -234,12 +237,12 @@ class Underlay:
         if problems := write_settings(settings):
             raise OSError("; ".join(problems.values()))
         self._host.settings = settings  # systemd-sysctl overwrites them, also when the device is new
-        configure_gateway(ipr, DEVICE, [end for version in self._versions for end in ENDS[version]], mtu)
+        ends = [end for version in self._versions for end in ENDS[version]]
+        index = configure_gateway(ipr, DEVICE, ends, mtu)
         if self._has_uplink:  # rp_filter drops all packets of a device without an IPv4 address
             address = [ipaddress.ip_interface(ENDS[4][1].ip)] if 4 in self._versions else []
             index = configure_gateway(ipr, self._kernel_end, address, mtu)
-            if index not in self._host.links:  # watch the new pair
-                self._host.notify()
+        return index
 
     @property
     def _versions(self) -> list[int]:

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
 
-from agent.datapath import fixed_flows
+from agent.datapath import fixed_flows, uplink
 from agent.datapath.openflow.connection import Connection
 from agent.datapath.ovs.database import Database, DatabaseError
 from agent.datapath.underlay import DEVICE, Underlay, flows, remove_underlay
 from agent.host import nft
 from agent.host.netlink import Netlink
+from agent.net.model import Acceleration
 from tests.agent.pipeline.nodes import DUAL, ip
 from tests.support.ovs import OpenVSwitch, unique
 from tests.support.podnet import inside
@@ -57,6 +59,15 @@ async def settle(underlay: Underlay) -> None:
         if await underlay.reconcile():
             return
     raise AssertionError(underlay.problem)
+
+
+async def test_new_uplink_is_set_up_without_a_crash(ovs: OpenVSwitch, database: Database) -> None:
+    netlink = Netlink()
+    try:
+        await settle(Underlay(replace(DUAL, acceleration=Acceleration.AF_XDP), database, netlink))
+    finally:
+        netlink.close()
+    assert ovs.vsctl("list-ports", DEVICE).split() == [uplink.PORT]
 
 
 def ipv6_routes(ovs: OpenVSwitch) -> set[str]:
