@@ -7,6 +7,7 @@ namespace, the others in the Pod's. Changes use raw netlink (``agent.host.links`
 
 from __future__ import annotations
 
+import errno
 import ipaddress
 import os
 import socket
@@ -65,6 +66,11 @@ def create_pair(ipr: IPRoute | None, host_name: str, ifname: str, netns: str, po
     fd = open_namespace(netns)
     try:
         links.add_veth(host_name, host_mac, ifname, pod_mac, fd, mtu)
+    except NetlinkError as error:
+        reason = f"the kernel rejects a veth pair into {netns} with the MTU {mtu}: {os.strerror(error.code)}"
+        if error.code == errno.EEXIST:
+            reason = f"the Pod has a device {ifname} already. Check whether another CNI plugin creates it"
+        raise OSError(error.code, reason) from error
     finally:
         os.close(fd)
     reserve_for_ovs(ipr, host_name)

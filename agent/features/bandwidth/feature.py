@@ -139,5 +139,10 @@ class PodBandwidth(Feature):
         try:
             if self._to_save() != self._saved:
                 self._saved = await self._file.save(self._to_save)
+        except OSError as error:
+            raise OSError(
+                f"cannot write {self._file.path}: {error.strerror or error}. "
+                "Free space on that file system, or make it writable"
+            ) from error
         finally:  # a full disk must not delay the limits
             await self._programmer.commit()

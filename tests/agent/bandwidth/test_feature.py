@@ -6,6 +6,7 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -71,3 +72,15 @@ async def test_a_pod_starts_without_the_api_and_with_a_damaged_file(
     await Bed(tmp_path, reachable=False).start(POD)
     assert FILE in caplog.text
     assert "starts before its bandwidth is known" in caplog.text
+
+
+async def test_a_failed_write_names_the_file_and_does_not_delay_the_limit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / FILE).mkdir()
+    bed = Bed(tmp_path)
+    monkeypatch.setattr(bed.programmer, "commit", commit := AsyncMock())
+    await bed.start(POD)
+    with pytest.raises(OSError, match=f"{FILE}: Is a directory. Free space"):
+        await bed.feature._reconcile()
+    commit.assert_awaited_once()

@@ -105,7 +105,7 @@ async def test_kernel_errors_name_their_code(netlink: Netlink, pod: Namespace) -
     assert unreachable.value.errno == errno.ENETUNREACH
     assert await netlink.call(partial(links.delete, NAME))  # so the thread is back in the Node's namespace
     pod.run("ip", "link", "add", "eth0", "type", "bridge")
-    with pytest.raises(FileExistsError, match=r"^\[Errno 17\] \(17, 'File exists'\)$"):
+    with pytest.raises(FileExistsError, match="the Pod has a device eth0 already"):
         await connect(netlink, pod.path)
 
 
@@ -113,7 +113,7 @@ async def test_missing_namespace_creates_nothing(netlink: Netlink, node: Namespa
     with pytest.raises(NetworkNamespaceGone, match="does not exist"):
         await connect(netlink, str(tmp_path / "gone"))
     (tmp_path / "file").touch()
-    with pytest.raises(OSError, match="Invalid argument"):
+    with pytest.raises(OSError, match="/file with the MTU 1450: Invalid argument"):
         await connect(netlink, str(tmp_path / "file"))
     assert ip(node, "link show type veth") == []
 
