@@ -215,6 +215,7 @@ def test_values_for_antrea_1_15_give_files_that_the_daemons_read() -> None:
         ("ovs.acceleration=afxdp", "needs ovs.datapathType=netdev"),
         ("ovs.datapathType=netdev,ovs.acceleration=dpdk", "segmentationOffload"),
         (f"{OFFLOAD},featureGates.TrafficControl=true", "TrafficControl=false"),
+        (f"{AF_XDP},ovs.afxdpMaxPods=-1", "write 0 or more"),
     ],
 )
 def test_what_cannot_work_is_refused(settings: str, said: str) -> None:

@@ -65,6 +65,8 @@
     {{- fail "ovs.acceleration needs ovs.datapathType=netdev and enableBridgingMode=false" }}
   {{- else if and (eq $acceleration "segmentationOffload") (or $agent.disableTXChecksumOffload (dig "TrafficControl" $agentGates.AllAlpha $agentGates)) }}
     {{- fail "ovs.acceleration=segmentationOffload needs disableTXChecksumOffload=false and featureGates.TrafficControl=false" }}
+  {{- else if lt (int $agent.afxdpMaxPods) 0 }}
+    {{- fail (printf "ovs.afxdpMaxPods is %v: write 0 or more" $agent.afxdpMaxPods) }}
   {{- else if and (eq $encryption "ipsec") $certificates (not $signing) }}
     {{- fail "ipsec.authenticationMode is cert, but nobody signs certificates: set featureGates.IPsecCertAuth=true" }}
   {{- else if and .sharedKey (eq (toString $values.ipsec.psk) "changeme") }}
