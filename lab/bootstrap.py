@@ -36,7 +36,6 @@ MANIFESTS = (
 IPSEC_ACCESS = _ROOT / "deploy" / "overlays" / "ipsec-certificates" / "access.yaml"
 BGP_ACCESS = _ROOT / "deploy" / "components" / "bgp-speaker" / "access.yaml"
 POD_RANGES_ACCESS = _ROOT / "deploy" / "components" / "pod-ranges" / "access.yaml"
-CHAINING_ACCESS = _ROOT / "deploy" / "overlays" / "network-policy-only" / "access.yaml"
 NODE_IPAM_ACCESS = _ROOT / "deploy" / "components" / "node-ipam" / "access.yaml"
 STARTUP_TAINT_ACCESS = _ROOT / "deploy" / "components" / "startup-taint" / "access.yaml"
 SECONDARY_NETWORK = (
@@ -140,8 +139,6 @@ async def apply_all(client: RestClient, facts: LabFacts) -> None:
         documents += apply.read([IPSEC_ACCESS])
     if facts.node_ipam:
         documents += apply.read([NODE_IPAM_ACCESS])
-    if facts.traffic_mode == "networkPolicyOnly":
-        documents += apply.read([CHAINING_ACCESS])
     if facts.controller_settings.get("removeStartupTaint"):
         documents += apply.read([STARTUP_TAINT_ACCESS])
     agent_gates = {**(facts.agent_settings.get("featureGates") or {}), **facts.feature_gates}

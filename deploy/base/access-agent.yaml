@@ -15,6 +15,8 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   # Announce new Pods' addresses, and annotate Pods with their NodePortLocal ports.
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  # Report a Pod's problems in its Namespace, such as a broken port or an invalid annotation.
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
   # Services and endpoints, for load balancing, external IPs from ExternalIPPools, NodePortLocal, `antctl
   # trace-packet` and finding antrea-controller.
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}

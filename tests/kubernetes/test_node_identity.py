@@ -285,6 +285,7 @@ async def test_an_agent_writes_only_its_own_info_and_events(nodes: Nodes) -> Non
         assert expected in await nodes.write("PATCH", AGENT_INFOS.path("one"), {"nodeRef": {"name": name}})
         for about, instance in (
             (Subject(EGRESSES.api_version, "Egress", "e", "u"), name),
+            (Subject("v1", "Pod", "p", "u", "kube-system"), name),
             (Subject("v1", "Node", name, "u"), "one"),
         ):
             assert expected in await nodes.write(

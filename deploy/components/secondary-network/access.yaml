@@ -4,8 +4,6 @@ metadata: {name: antrea-agent-secondary-network, labels: {app: antrea}}
 rules:
   - {apiGroups: [k8s.cni.cncf.io], resources: [network-attachment-definitions], verbs: [get]}
   - {apiGroups: [crd.antrea.io], resources: [antreanodeconfigs], verbs: [list, watch]}
-  # Report that an edit of a Pod's networks has failed.
-  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

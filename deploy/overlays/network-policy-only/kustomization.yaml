@@ -2,7 +2,7 @@
 # veth pairs. The last container chains Antrea after it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../../base, access.yaml]
+resources: [../../base]
 configMapGenerator:
   - name: antrea-config
     namespace: kube-system
