@@ -141,6 +141,10 @@ class AFXDP(Feature):
         for name in [name for name in ports if ports[name].type != AF_XDP and devices[name].has_program]:
             if not await asyncio.to_thread(xdp.detach_socket_program, name):
                 blocked[name] = obstacles.foreign_program(name)
+        polled = {name: devices[name] for name, port in ports.items() if port.type == AF_XDP}
+        for name in await self._switch.find_deaf(polled):  # it becomes an ordinary port, and may ask again
+            logger.warning("Another process has detached or replaced the XDP program of %s", name)
+            blocked[name] = obstacles.lost_program(name)
         return blocked
 
     def _attached_requests(self, ports: Mapping[str, Port]) -> dict[Request, str]:

@@ -40,6 +40,13 @@ def foreign_program(device: str) -> Obstacle:
     )
 
 
+def lost_program(device: str) -> Obstacle:
+    return Obstacle(
+        f"another process has detached or replaced the XDP program of {device}",
+        "Keep other XDP tools away from that device.",
+    )
+
+
 def refused(error: str) -> Obstacle:
     return Obstacle(
         f"Open vSwitch or the kernel refused it ({error})",

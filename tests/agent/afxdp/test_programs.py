@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from agent.container.clean_node import remove_network_state
+from agent.datapath.pipeline import unixctl
+from agent.features.afxdp.switching import PortSwitch
 from agent.host import xdp
 from agent.host.hostrules import HOST_ENDS
 from tests.support.ovs import Namespace, unique
@@ -49,3 +53,21 @@ def test_another_program_stays_attached() -> None:
 def test_uninstalling_detaches_what_a_killed_vswitchd_has_left() -> None:
     remove_network_state(["antrea-gw0", "br-int"])
     assert with_program() == DEVICES.keys() - {"left"}
+
+
+async def test_open_ports_without_their_program_are_found(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def deaf() -> list[str]:
+        return await switch.find_deaf({name: xdp.read_devices()[name] for name in DEVICES})
+
+    switch = PortSwitch(SimpleNamespace(run_dir=tmp_path))
+    show = AsyncMock(return_value="".join(f"    {name} 3/4: (afxdp: n_rxq=1)\n" for name in DEVICES))
+    monkeypatch.setattr(unixctl, "call", show)
+    assert await deaf() == ["other-program"]
+    xdp.detach_socket_program("left")
+    assert await deaf() == ["left", "other-program"]
+    show.return_value = ""  # a starting vswitchd has not opened them yet
+    assert await deaf() == []
+    show.side_effect = unixctl.UnixctlError("no vswitchd runs")
+    assert await deaf() == []
