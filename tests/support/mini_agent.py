@@ -98,6 +98,7 @@ async def run(arguments: argparse.Namespace) -> None:
         programmer=programmer,
         readiness=Gate(directory / "realized") if arguments.gate else NoPolicies(),
         policy_wait_timeout=arguments.gate,
+        wait_enforced=programmer.wait_enforced if arguments.revalidate else None,
     )
     server = CNIServer(directory / "cni.sock", attacher, interfaces)
     await server.restore(known_pods(directory / "pods"))
@@ -289,6 +290,7 @@ def main() -> None:
     parser.add_argument("pod_cidrs")
     parser.add_argument("--name", default="node-1")
     parser.add_argument("--ips", default=IPS)
+    parser.add_argument("--revalidate", action="store_true")
     parser.add_argument("--gate", type=float, default=0)
     parser.add_argument("--egress", action="store_true")
     parser.add_argument("--datapath", default="netdev")

@@ -49,8 +49,6 @@ logger = log.get(__name__)
 
 T = TypeVar("T")
 
-REVALIDATION_TIMEOUT = 2.0  # seconds
-
 
 class PodAttacher:
     """Carries out CNI commands. ``CNIServer`` serializes the calls for each container."""
@@ -218,12 +216,14 @@ class PodAttacher:
         self._parts.connectivity.install_pod(interface)
         await self._commit(interface.name)
         if self._wait_enforced is not None:
-            try:
-                async with asyncio.timeout(REVALIDATION_TIMEOUT):
-                    await self._wait_enforced()
-            except (TimeoutError, ProgrammerError) as error:  # no cached flow admits a new port's packets
-                reason = str(error) or "Open vSwitch is still revalidating its flows"
-                logger.warning("The first packets of %s/%s may be lost: %s", *interface.key, reason)
+            try:  # a cached flow could create unchecked conntrack entries even after they are flushed
+                await self._wait_enforced()
+            except ProgrammerError as error:
+                raise CNIError(
+                    TRY_AGAIN_LATER,
+                    f"The policies for {request.namespace}/{request.pod} are not enforced yet, "
+                    f"please retry later. {error}",
+                ) from error
 
     async def _await_policies(self, request: Request, interface: PodInterface) -> Readiness:
         deadline = time.monotonic() + self._policy_wait_timeout

@@ -397,6 +397,21 @@ def test_policies_that_are_not_realized_in_time_mean_try_again(node: Node) -> No
     node.add("web-0")
 
 
+def test_a_pod_does_not_start_until_the_datapath_has_revalidated_its_cache(node: Node) -> None:
+    node.stop_agent()
+    node.start_agent("--revalidate")
+    (control,) = node.ovs.run_dir.glob("*vswitchd*.ctl")
+    hidden = control.rename(control.with_suffix(".hidden"))
+    try:
+        status, error = node.cni("ADD", "web-0")
+    finally:
+        hidden.rename(control)
+    assert (status, error["code"]) == (1, 11)
+    assert "has not revalidated" in error["msg"]
+    assert node.is_clean()
+    node.add("web-0")
+
+
 def test_random_bytes_on_the_socket(node: Node) -> None:
     """No client can end the agent, or keep the others from being served."""
     first = node.add("web-0")
