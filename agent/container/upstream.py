@@ -43,6 +43,7 @@ from agent.host.netlink_framing import attribute
 from agent.host.nft_netlink import delete_table, list_tables
 from agent.host.route_batch import Route
 from agent.host.upstream import ROUTE_PROTOCOL, remove_leftovers
+from agent.host.vswitchd import OffloadFiles
 from agent.net.model import IPAddress
 from agent.net.wellknown import EGRESS_LINK, EGRESS_REPLY_MAC, VLAN_LINK
 from runtime.errors import ConfigurationError
@@ -217,4 +218,4 @@ def _remove_files(host: Path) -> None:
     # Upstream reads these policy files if it finds no controller, and allows all traffic if there are none.
     kept = {ovs, host / RUN_DIR / "cni", policies, *(policies / DIRECTORIES[kind] for kind in OF_POLICIES)}
     remove_paths({*(host / RUN_DIR).glob("*"), *policies.glob("*")} - kept)
-    remove_paths([ovs / "start_ovs.lock", *ovs.glob("conf.db.damaged-*")])
+    remove_paths([ovs / "start_ovs.lock", OffloadFiles(ovs).supervised, *ovs.glob("conf.db.damaged-*")])

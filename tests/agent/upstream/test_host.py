@@ -141,6 +141,8 @@ def test_hand_back_keeps_forwarding_and_node_policies(net: Network, tmp_path: Pa
         "var/run/antrea/networkpolicy/network-policies/uid": True,
         "var/run/antrea/networkpolicy/synced": False,
         "var/run/antrea/openvswitch/start_ovs.lock": False,
+        "var/run/antrea/openvswitch/antrea-tso.enabled": True,  # the key in OVSDB stays too
+        "var/run/antrea/openvswitch/antrea-tso.supervised": False,
     }
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
