@@ -30,9 +30,9 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--output", type=Path, help="the directory for results (default: a temporary one)")
     modes = parser.add_mutually_exclusive_group()
     for mode, text in (
-        (schedule.Mode.NO_ENCAP, "use the traffic mode noEncap; omit rollback"),
-        (schedule.Mode.BRIDGING, "take primary addresses from an IPPool; omit Egress and rollback"),
-        (schedule.Mode.MULTICLUSTER, "add a second cluster; omit BGP and rollback"),
+        (schedule.Mode.NO_ENCAP, "use the traffic mode noEncap"),
+        (schedule.Mode.BRIDGING, "take primary addresses from an IPPool; omit Egress"),
+        (schedule.Mode.MULTICLUSTER, "add a second cluster; omit BGP"),
     ):
         modes.add_argument(f"--{mode}", dest="mode", action="store_const", const=mode, help=text)
     parser.set_defaults(mode=schedule.Mode.DEFAULT)
@@ -46,8 +46,7 @@ def main(argv: list[str] | None = None) -> int:
     kinds = options.mode.kinds
     for kind in [*(options.faults or ()), *(fault.kind for each in replayed for fault in each.faults)]:
         if kind not in kinds:
-            remedy = f"without --{options.mode}" if kind == "rollback" else "with --multicluster"
-            parser.error(f"the fault {kind} works only {remedy}")
+            parser.error(f"the fault {kind} works only with --multicluster")
     episodes = replayed or schedule.episodes(options.seed, options.faults or kinds)
     if options.list is not None:
         print(*itertools.islice(episodes, max(0, options.list)), sep="\n")

@@ -16,6 +16,7 @@ from lab.errors import LabError
 from lab.handle import Lab
 from lab.supervisor import flows
 from runtime import userfiles, yamlwriting
+from tests.chaos.replicas import separate_api_paths
 from tests.chaos.schedule import AGENTS, AGGREGATOR, CONTROLLERS, NODES, Mode
 from tests.e2e.multicluster.testbed import running_clusterset
 from tests.support import release
@@ -29,6 +30,7 @@ GATES = (
 )  # fmt: skip
 MANIFESTS = Path(__file__).with_name("manifests")
 BRIDGING = release.CHECKOUT / "docs" / "examples" / "bridging.conf"
+RELEASE = release.AFTER_0_2_0
 MIB = 1 << 20
 STORE_MIB = 64
 # Child processes keep the real clock. libfaketime's shared memory is only for them, and would outlive a kill.
@@ -56,7 +58,7 @@ class Cluster:
     def __init__(self, lab: Lab, scratch: Path, mode: Mode) -> None:
         self.lab, self.mode = lab, mode
         self.disks: dict[str, list[SmallDisk]] = {}
-        self.release = release.Installation(scratch / "release", release.source(release.V0_1_0))
+        self.release = release.Installation(scratch / "release", release.source(RELEASE))
         self._scratch = scratch
 
     def set_clock(self, process: str, offset: int) -> None:
@@ -64,7 +66,7 @@ class Cluster:
         write_atomically(self._scratch / process / "clock", f"{offset:+d}\n")
 
     def restart(self, process: str, released: bool = False) -> None:
-        """Restart a daemon under libfaketime, from this checkout or from 0.1.0."""
+        """Restart a daemon under libfaketime, from this checkout or from the latest release."""
         home = self._scratch / process
         name = CONTROLLERS[0] if process in CONTROLLERS else home.name
         commands = self.release.commands if released else Path(sys.executable).parent
@@ -89,7 +91,7 @@ class Cluster:
 def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster]:
     """Yield the cluster. Afterwards, copy its logs to ``output`` and remove it. Raises LabError."""
     find_libfaketime()
-    if reason := release.why_not(release.V0_1_0):
+    if reason := release.why_not(RELEASE):
         raise LabError(reason)
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(TemporaryDirectory(prefix="antrea-chaos-")))
@@ -124,6 +126,7 @@ def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster
         settings = userfiles.document(config.read_text(), str(config))
         settings["flowStore"] = {"path": str(store.path), "maxSize": STORE_MIB}
         write_atomically(config, yamlwriting.dump(settings))
+        separate_api_paths(lab)
         for process in (*CONTROLLERS, AGGREGATOR):
             cluster.restart(process)
         for name in NODES[1:]:

@@ -12,19 +12,18 @@ from client.resources import NODES as NODE_OBJECTS
 from client.resources import PODS
 from client.rest import RestClient
 from lab.clusterset import ClusterSet
-from lab.directory import write_atomically
 from lab.handle import Lab
-from runtime import userfiles, yamlwriting
 from tests.chaos.cluster import Cluster
 from tests.chaos.recovery import require
-from tests.chaos.schedule import AGENTS, NODES, Fault
+from tests.chaos.replicas import set_cut_off
+from tests.chaos.schedule import NODES, Fault
 from tests.support.lab import reboot_with_unit
 
 
 def inject(
     cluster: Cluster, fault: Fault, repairs: ExitStack, wait_until_serving: Callable[[], object]
 ) -> None:
-    """Begin the fault. Closing ``repairs`` ends it. Both block. A rollback waits after each of its steps."""
+    """Begin the fault. Closing ``repairs`` ends it. Both block. A rollback waits for the older version."""
     lab, target = cluster.lab, fault.target
     match fault.kind:
         case "kill":
@@ -40,6 +39,9 @@ def inject(
             command = ["ip", "-n", lab.directory.control_netns, "link", "set", link]
             subprocess.run([*command, "down"], check=True)
             repairs.callback(subprocess.run, [*command, "up"], check=True)
+        case "cut-api":
+            set_cut_off(lab, target, True)
+            repairs.callback(set_cut_off, lab, target, False)
         case "full-disk":
             for disk in cluster.disks[target]:
                 disk.fill()
@@ -56,9 +58,6 @@ def inject(
             lab.run_on_node(target, ["nft", "flush", "ruleset"])
         case "rollback":
             repairs.callback(cluster.restart, target)
-            if target in AGENTS:
-                _disable_new_features(cluster, fault, repairs)
-                wait_until_serving()
             cluster.restart(target, released=True)
             wait_until_serving()
         case "power-off":
@@ -110,16 +109,3 @@ async def _evict(node: str, client: RestClient) -> bool:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         await client.create(PODS.path(name, namespace, "eviction"), eviction)
     return True
-
-
-def _disable_new_features(cluster: Cluster, fault: Fault, repairs: ExitStack) -> None:
-    """Restart an agent without the features that the release lacks (docs/operations/upgrade.md)."""
-    path = cluster.lab.directory.node(fault.host).agent_config
-    text = path.read_text()
-    repairs.callback(write_atomically, path, text)
-    settings = userfiles.document(text, str(path))
-    del settings["packetCapture"], settings["multicast"], settings["protectNFTables"]
-    for gate in ("BGPPolicy", "NodeLatencyMonitor", "PacketCapture", "TrafficControl"):
-        del settings["featureGates"][gate]
-    write_atomically(path, yamlwriting.dump(settings))
-    cluster.restart(fault.target)

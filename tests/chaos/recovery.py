@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import json
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -66,23 +66,30 @@ class Recovery:
         self._began, self._began_wall = time.monotonic(), time.time()
         self._created: list[Document] = []
         self._mirrored: int | None = None
+        self._served: set[str] = set()  # the nodes whose new Pod has answered
 
-    async def measure(self, released: bool = False) -> None:
-        """Fill ``seconds`` and ``failures``. ``released`` omits the features that the release lacks."""
-        checks: dict[str, Check] = {"new policy": self._policy_is_realized}
+    async def measure(self) -> None:
+        """Check all features on all nodes. Fills ``seconds`` and ``failures``."""
+        checks: dict[str, Check] = {
+            "new policy": self._policy_is_realized,
+            "TrafficControl": self._packets_are_mirrored,
+            "PacketCapture": self._capture_completes,
+            "latency reports": self._latency_is_reported,
+            "flow records": self._flows_are_stored,
+        }
         checks |= {f"new Pod on {node}": partial(self._pod_serves, node) for node in NODES}
-        for path in self._traffic.allowed:
-            if not (released and path.route.needs & (Needs.MULTICAST | Needs.EGRESS_LIST)):
-                checks[path.name] = partial(self._passes, path)
-        if not released:
-            checks |= {
-                "TrafficControl": self._packets_are_mirrored,
-                "PacketCapture": self._capture_completes,
-                "latency reports": self._latency_is_reported,
-                "flow records": self._flows_are_stored,
-            }
-            if gates.has_bgp(self._lab.directory.facts()):
-                checks["BGP"] = self._routes_are_advertised
+        checks |= {path.name: partial(self._passes, path) for path in self._traffic.allowed}
+        if gates.has_bgp(self._lab.directory.facts()):
+            checks["BGP"] = self._routes_are_advertised
+        await self._run(checks)
+
+    async def measure_changes(self, nodes: Iterable[str]) -> None:
+        """Check only a new Pod, Service and policy on these nodes, while the others have faults."""
+        await self._run(
+            {f"changes on {node} during a fault": partial(self._policy_closes_pod, node) for node in nodes}
+        )
+
+    async def _run(self, checks: dict[str, Check]) -> None:
         await asyncio.gather(*itertools.starmap(self._time, checks.items()))
         await require("the deletion of the checks' objects", self._delete_objects)
 
@@ -139,6 +146,21 @@ class Recovery:
         self._traffic.send_from(Host.of(ready), denied)
         async with connect(Host.of(ready), (service["spec"]["clusterIP"], 80), 1.0):
             return True
+
+    async def _policy_closes_pod(self, node: str) -> bool:
+        """Wait until a new Pod serves, and then until a new policy rejects that connection."""
+        if node not in self._served and not await self._pod_serves(node):
+            return False
+        self._served.add(node)
+        name = f"{self._name}-{node}"
+        rule = {"action": "Reject", "ports": [{"port": 80}]}
+        spec = {"priority": 9, "appliedTo": [pods(name=name)], "egress": [rule]}
+        await self._ensure(document("NetworkPolicy", name, spec))
+        try:
+            await self._pod_serves(node)
+        except ConnectionRefusedError:
+            return True
+        return False
 
     async def _routes_are_advertised(self) -> bool:
         _, routes, _ = await run(

@@ -16,13 +16,19 @@ from tests.chaos import faults, resources, status
 from tests.chaos.churn import Churn
 from tests.chaos.cluster import STORE_MIB, Cluster
 from tests.chaos.recovery import Recovery, require
+from tests.chaos.replicas import probe_readiness
 from tests.chaos.report import PERIODIC, RECOVERY_LIMIT, Report
-from tests.chaos.schedule import AGGREGATOR, Episode
+from tests.chaos.schedule import AGGREGATOR, CONTROLLERS, Episode
 from tests.chaos.stages import Stage
 from tests.chaos.traffic import Traffic
 from tests.chaos.verdicts import expected_restarts
 from tests.chaos.workload import Workload, apply_manifest
 from tests.support.patience import stretched
+
+# The checks during a fault prolong it, so shorter episodes have none.
+MIN_CHECKED_SECONDS = 10
+# A replica that has lost the Kubernetes API sends its agents away after about 25 s, and then turns unready.
+REPLICA_FAILOVER = 35
 
 
 async def run(
@@ -38,6 +44,7 @@ async def run(
         traffic, churn = Traffic(workload.paths), Churn(client)
         runner = _Runner(cluster, client, workload, traffic, churn, report)
         sending = tasks.create_task(traffic.run())
+        probing = tasks.create_task(probe_readiness(cluster.lab, client))
         await runner.enforce_policies()
         churning = tasks.create_task(churn.run())
         deadline = time.monotonic() + seconds
@@ -55,6 +62,7 @@ async def run(
         churning.cancel()
         if lasting_outages:
             await status.check_lasting_outages(cluster, report)
+        probing.cancel()
 
 
 class _Runner:
@@ -96,7 +104,8 @@ class _Runner:
         recovered = enforced = math.inf
         self._stage = self._stage.after()
         try:
-            await self._apply_faults(episode)
+            with self._traffic.outage():
+                await self._apply_faults(episode)
             limit = stretched(RECOVERY_LIMIT)
             ended, seconds = time.time(), await self._recover()
             self._report.add_recovery(seconds, max(limit, stretched(RECOVERY_LIMIT)))
@@ -125,17 +134,31 @@ class _Runner:
         repairs, loop = ExitStack(), asyncio.get_running_loop()
 
         def wait_until_serving() -> None:
-            asyncio.run_coroutine_threadsafe(self._recover(released=True), loop).result()
+            asyncio.run_coroutine_threadsafe(self._recover(" (during the rollback)"), loop).result()
 
         try:
             for fault in episode.faults:
                 await asyncio.to_thread(faults.inject, self._cluster, fault, repairs, wait_until_serving)
-            await asyncio.gather(asyncio.sleep(episode.seconds), self._try_stage(episode.seconds))
+            await asyncio.gather(
+                asyncio.sleep(episode.seconds),
+                self._try_stage(episode.seconds),
+                self._check_unaffected_nodes(episode),
+            )
             if {fault.kind for fault in episode.faults} == {"cordon"}:  # all features must work meanwhile
                 await self._recover()
         finally:
             await asyncio.to_thread(repairs.close)
         self._report.log("  faults ended")
+
+    async def _check_unaffected_nodes(self, episode: Episode) -> None:
+        if episode.seconds < MIN_CHECKED_SECONDS or not episode.unaffected_nodes:
+            return
+        recovery = Recovery(self._lab, self._client, self._traffic, self._workload.restore_pods)
+        await recovery.measure_changes(episode.unaffected_nodes)
+        for failure in recovery.failures:
+            self._report.add_violation(failure)
+        failover = REPLICA_FAILOVER if any(fault.target in CONTROLLERS for fault in episode.faults) else 0
+        self._report.add_recovery(recovery.seconds, stretched(RECOVERY_LIMIT) + failover)
 
     async def _try_stage(self, seconds: float) -> None:
         """Change the clients' objects. If the faults prevent that, it is done after the recovery."""
@@ -149,11 +172,11 @@ class _Runner:
         for violation in await self._clients.violations(RECOVERY_LIMIT):
             self._report.add_violation(violation)
 
-    async def _recover(self, released: bool = False) -> dict[str, float]:
+    async def _recover(self, context: str = "") -> dict[str, float]:
         recovery = Recovery(self._lab, self._client, self._traffic, self._workload.restore_pods)
-        await recovery.measure(released)
+        await recovery.measure()
         for failure in recovery.failures:
-            self._report.add_violation(failure + (" (during the rollback)" if released else ""))
+            self._report.add_violation(failure + context)
         return recovery.seconds
 
     async def _sample(self) -> None:

@@ -22,6 +22,7 @@ TARGETS: dict[str, tuple[str, ...]] = {
     "freeze": (*AGENTS, *CONTROLLERS, AGGREGATOR, "api"),
     "cut-underlay": NODES,
     "cut-management": NODES,
+    "cut-api": CONTROLLERS,
     "full-disk": (*NODES[1:], AGGREGATOR),
     "clock-jump": (*AGENTS, *CONTROLLERS, AGGREGATOR),
     "ovs-gone": NODES[1:],
@@ -41,6 +42,8 @@ SINGLE_CLUSTER_KINDS = tuple(kind for kind in TARGETS if kind not in ("stop-mult
 REGISTRATIONS = {"reregister", "reregister-quickly"}
 NODE_CHANGES = {"reboot", "change-address", *REGISTRATIONS}
 CLOCK_OFFSETS = (-86_400, -3_600, -90, 90, 3_600, 86_400)
+# The last two outlast the product's timeouts of one minute and of three minutes.
+DURATIONS = (*(2, 5, 10, 20) * 4, 75, 75, 200)
 
 
 class Mode(enum.StrEnum):
@@ -53,9 +56,7 @@ class Mode(enum.StrEnum):
 
     @property
     def kinds(self) -> tuple[str, ...]:
-        """The possible faults. The release that a rollback installs has only the default mode."""
-        kinds = TARGETS if self is Mode.MULTICLUSTER else SINGLE_CLUSTER_KINDS
-        return tuple(kind for kind in kinds if kind != "rollback" or self is Mode.DEFAULT)
+        return tuple(TARGETS) if self is Mode.MULTICLUSTER else SINGLE_CLUSTER_KINDS
 
 
 @dataclass(frozen=True)
@@ -68,10 +69,6 @@ class Fault:
     def host(self) -> str:
         """The node of the target, or the target itself if it is on no node."""
         return self.target.partition("/")[0]
-
-    @property
-    def restarts_agent(self) -> bool:
-        return self.target in AGENTS and self.kind in ("kill", "stop", "rollback")
 
     @property
     def replaces_pods(self) -> bool:
@@ -106,6 +103,16 @@ class Episode:
     def __str__(self) -> str:
         return f"{','.join(map(str, self.faults))}@{self.seconds}"
 
+    @property
+    def unaffected_nodes(self) -> list[str]:
+        """The nodes that must apply changes during the faults. They need the API and one controller."""
+        down = {fault.target for fault in self.faults if fault.kind in ("stop", "freeze", "cut-api")}
+        if "api" in down or down.issuperset(CONTROLLERS):
+            return []
+        harmless = ("clock-jump", "cordon", "flush-nftables")
+        affected = {fault.host for fault in self.faults if fault.kind not in harmless}
+        return [node for node in NODES if node not in affected]
+
     @classmethod
     def parse(cls, text: str) -> Episode:
         """Parse the form that ``str`` returns. Raises ValueError."""
@@ -120,8 +127,8 @@ def can_overlap(first: Fault, second: Fault) -> bool:
     kinds = {first.kind, second.kind}
     if second.kind == "rollback":  # it waits for the older version to serve, which needs a healthy cluster
         return False
-    if first.kind == "rollback" and second.kind in NODE_CHANGES:  # the older version does not follow them
-        return False
+    if first.kind == "rollback" and second.kind in ("cut-api", *NODE_CHANGES):
+        return False  # the older version does not handle these
     if first.target == "api" and second.kind in ("change-address", "cordon", "drain", *REGISTRATIONS):
         return False
     if first.host != second.host:
@@ -145,4 +152,4 @@ def episodes(seed: int, kinds: Collection[str] = SINGLE_CLUSTER_KINDS) -> Iterat
         for kind in generator.sample(ordered, len(ordered)):
             first, second = draw(kind), draw(generator.choice(ordered))
             both = generator.random() < 0.6 and can_overlap(first, second)
-            yield Episode((first, second) if both else (first,), generator.choice((2, 5, 10, 20)))
+            yield Episode((first, second) if both else (first,), generator.choice(DURATIONS))

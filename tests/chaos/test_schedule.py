@@ -60,6 +60,24 @@ def test_overlapping_faults_do_not_end_each_other(text: str, possible: bool) -> 
 
 
 @pytest.mark.parametrize(
+    ("text", "nodes"),
+    [
+        ("power-off:node-2", ["node-1", "node-3"]),
+        ("stop:node-3/antrea-agent,cut-management:node-1", ["node-2"]),
+        ("cut-api:antrea-controller,cordon:node-1", ["node-1", "node-2", "node-3"]),
+        ("cut-api:antrea-controller,freeze:antrea-controller-1", []),
+        ("stop:api", []),
+    ],
+)
+def test_nodes_without_a_fault_must_apply_changes_if_a_controller_can(text: str, nodes: list[str]) -> None:
+    assert Episode.parse(text).unaffected_nodes == nodes
+
+
+def test_some_episodes_outlast_the_longest_timeout() -> None:
+    assert max(episode.seconds for episode in first(100)) > 180
+
+
+@pytest.mark.parametrize(
     ("argument", "message"),
     [
         ("--replay=full-disk:node-9", "full-disk has no target 'node-9'; choose from node-2"),

@@ -17,9 +17,7 @@ FAULTS = [Fault(kind, target) for kind, targets in TARGETS.items() for target in
 @pytest.mark.parametrize(
     ("symptom", "needs", "kinds"),
     [
-        (Symptom.LEAK, ~Needs.NODE_POLICY, set()),
-        (Symptom.LEAK, Needs.NODE_POLICY, set()),
-        (Symptom.BROKEN, Needs.NFTABLES, {"power-off", "reboot"}),
+        (Symptom.LEAK, ~Needs.NOTHING, set()),
         (Symptom.BROKEN, Needs.SURICATA, {"power-off", "reboot", "rollback"}),
         (Symptom.UNAVAILABLE, Needs.SURICATA, {"power-off", "reboot", "ovs-gone", "rollback"}),
         (Symptom.WRONG_ANSWER, ~Needs.NOTHING, set()),
@@ -36,13 +34,7 @@ def test_faults_that_explain_a_symptom(symptom: Symptom, needs: Needs, kinds: se
 @pytest.mark.parametrize("symptom", Symptom)
 def test_a_fault_on_another_node_explains_nothing(symptom: Symptom) -> None:
     elsewhere = [fault for fault in FAULTS if fault.host in ("node-1", "node-3", "api")]
-    assert exception_for(symptom, Route(frozenset({"node-2"}), ~Needs.NOTHING), elsewhere) is None
-
-
-@pytest.mark.parametrize(("node", "explained"), [("node-2", True), ("node-3", False)])
-def test_conntrack_is_lost_only_if_a_node_loses_ovs_during_a_rollback(node: str, explained: bool) -> None:
-    faults = Episode.parse(f"ovs-gone:node-2,rollback:{node}/antrea-agent").faults
-    assert bool(exception_for(Symptom.BROKEN, Route(frozenset(NODES)), faults)) == explained
+    assert exception_for(symptom, Route(frozenset({"node-2"}), ~Needs.EGRESS_IP), elsewhere) is None
 
 
 @pytest.mark.parametrize(
@@ -63,21 +55,22 @@ def test_growth(name: str, values: list[int], grows: bool) -> None:
     assert bool(growth({name: values})) == grows
 
 
-@pytest.mark.parametrize(("kind", "explained"), [("rollback", True), ("kill", False), ("freeze", False)])
-def test_a_failover_breaks_egress_connections_only_with_an_older_agent(kind: str, explained: bool) -> None:
-    route = Route(frozenset(NODES), Needs.EGRESS_IP | Needs.UNDERLAY, transit="node-3")
-    faults = [Fault("cut-underlay", "node-3"), Fault(kind, "node-2/antrea-agent")]
-    assert bool(exception_for(Symptom.BROKEN, route, faults)) == explained
-
-
 @pytest.mark.parametrize(
-    ("fault", "explained"),
-    [("rollback:node-2", True), ("stop:node-2", False), ("kill:node-2", False), ("rollback:node-3", False)],
+    ("episode", "explained"),
+    [
+        ("power-off:node-3", False),
+        ("cut-underlay:node-2", False),
+        ("rollback:node-2/antrea-agent,reboot:node-3", False),
+        ("stop:node-2/antrea-agent,stop:node-3/antrea-agent", False),
+        ("stop:node-2/antrea-agent,power-off:node-3", True),
+        ("ovs-gone:node-2,power-off:node-3", True),
+    ],
 )
-def test_a_flush_explains_a_leak_only_on_a_rolled_back_node(fault: str, explained: bool) -> None:
-    faults = Episode.parse(f"{fault}/antrea-agent,flush-nftables:node-2").faults
-    assert bool(exception_for(Symptom.LEAK, Route(frozenset(NODES), Needs.NFTABLES), faults)) == explained
-    assert not exception_for(Symptom.LEAK, Route(frozenset(NODES)), faults)
+def test_egress_connections_must_survive_while_one_node_of_the_pool_works(
+    episode: str, explained: bool
+) -> None:
+    route = Route(frozenset({"node-1"}), Needs.EGRESS_IP | Needs.UNDERLAY)
+    assert bool(exception_for(Symptom.BROKEN, route, Episode.parse(episode).faults)) == explained
 
 
 def test_a_fault_explains_no_failed_connection_after_the_recovery(tmp_path: pathlib.Path) -> None:
@@ -110,7 +103,6 @@ def test_the_report_keeps_all_violations_and_counts_exceptions(tmp_path: pathlib
     [
         (Symptom.BROKEN, {"pods": {"node-2"}}, {"power-off", "reboot", "drain", *REGISTRATIONS}),
         (Symptom.BROKEN, {"addressed": "node-2"}, {"power-off", *NODE_CHANGES}),
-        (Symptom.BROKEN, {"transit": "node-2"}, {"power-off", "reboot"}),
         (Symptom.LEAK, {"pods": {"node-2"}}, set()),
     ],
 )
@@ -123,7 +115,7 @@ def test_a_nodes_role_in_the_path_limits_the_exceptions(
 
 @pytest.mark.parametrize("symptom", Symptom)
 def test_a_cordon_explains_nothing(symptom: Symptom) -> None:
-    route = Route(frozenset(NODES), ~Needs.NOTHING, "node-2", frozenset(NODES), "node-2")
+    route = Route(frozenset(NODES), ~Needs.NOTHING, frozenset(NODES), "node-2", "node-2")
     assert exception_for(symptom, route, [Fault("cordon", "node-2")]) is None
 
 
@@ -166,20 +158,10 @@ def test_a_pod_loses_its_egress_ip_only_if_no_node_is_eligible(episode: str, exp
     assert not exception_for(Symptom.WRONG_ANSWER, Route(frozenset(NODES), ~Needs.EGRESS_IP), faults)
 
 
-@pytest.mark.parametrize(
-    ("symptom", "needs"),
-    [
-        (Symptom.WRONG_ANSWER, Needs.EGRESS_IP | Needs.EGRESS_LIST | Needs.NFTABLES),
-        (Symptom.LEAK, Needs.NOTHING),
-    ],
-)
-def test_only_an_older_agent_on_the_pods_node_may_ignore_a_strict_egress(
-    symptom: Symptom, needs: Needs
-) -> None:
-    route = Route(frozenset(NODES), needs | Needs.STRICT_EGRESS | Needs.UNDERLAY, pods=frozenset({"node-2"}))
-    rollback = Fault("rollback", "node-2/antrea-agent")
-    for faults in itertools.combinations(FAULTS, 2):
-        assert bool(exception_for(symptom, route, faults)) == (rollback in faults), faults
+def test_no_faults_explain_a_wrong_address_under_a_strict_egress() -> None:
+    route = Route(frozenset(NODES), Needs.EGRESS_IP | Needs.STRICT_EGRESS, pods=frozenset({"node-2"}))
+    pairs = itertools.combinations(FAULTS, 2)
+    assert [faults for faults in pairs if exception_for(Symptom.WRONG_ANSWER, route, faults)] == []
 
 
 @pytest.mark.parametrize(

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import math
 import socket
 import struct
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import ExitStack, asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -24,7 +25,8 @@ from tests.support.multicast import Host
 from tests.support.podnet import inside
 
 TIMEOUT = 5.0  # seconds for a new connection
-STALL_LIMIT = 75.0  # seconds of silence that count as a broken connection; covers TCP's back-off
+STALL_LIMIT = 75.0  # seconds of silence that count as a broken connection, outside an outage
+MAX_BACKOFF = 120.0  # seconds between TCP's retransmissions
 DATAGRAM_INTERVAL = 0.2
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Job = tuple[Callable[..., Awaitable[None]], *tuple[Any, ...]]  # a function and its arguments
@@ -105,17 +107,25 @@ async def connect(source: Host, destination: tuple[str, int], timeout: float) ->
             yield reader, writer
 
 
-async def _request(streams: Streams, url: str, timeout: float) -> list[str]:
+async def _request(
+    streams: Streams, url: str, timeout: float, may_stall: Callable[[], bool] = lambda: False
+) -> list[str]:
     """Return the server's address and the client's address as the server sees it."""
     reader, writer = streams
     writer.write(f"GET {url} HTTP/1.1\r\nHost: chaos.test\r\n\r\n".encode())
-    head = await wait_for(reader.readuntil(b"\r\n\r\n"), timeout)
-    return head.decode().split()[-2:]
+    while True:
+        try:
+            head = await wait_for(reader.readuntil(b"\r\n\r\n"), timeout)
+            return head.decode().split()[-2:]
+        except TimeoutError as error:
+            if error.errno or not may_stall():  # only the kernel's own timeout has an errno
+                raise
+            timeout = 1.0
 
 
 async def _respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with closing(writer), suppress(OSError, EOFError, asyncio.CancelledError):
-        while await wait_for(reader.readuntil(b"\r\n\r\n"), 2 * STALL_LIMIT):
+        while await wait_for(reader.readuntil(b"\r\n\r\n"), 8 * STALL_LIMIT):
             ends = " ".join(writer.get_extra_info(end)[0] for end in ("sockname", "peername"))
             writer.write(f"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nAddresses: {ends}\r\n\r\n".encode())
 
@@ -176,6 +186,20 @@ class Traffic:
         self._observations: list[Observation] = []
         self._attempts: set[asyncio.Task[None]] = set()
         self.policies_enforced = asyncio.Event()  # long-lived connections begin when this is set
+        self._stalls_until = 0.0
+
+    @contextmanager
+    def outage(self) -> Iterator[None]:
+        """Let connections be silent during the block, and until TCP's next retransmission after it."""
+        began, self._stalls_until = time.monotonic(), math.inf
+        try:
+            yield
+        finally:
+            ended = time.monotonic()
+            self._stalls_until = ended + min(ended - began, MAX_BACKOFF) + TIMEOUT
+
+    def _may_stall(self) -> bool:
+        return time.monotonic() < self._stalls_until
 
     def take_observations(self) -> list[Observation]:
         taken, self._observations = self._observations, []
@@ -324,7 +348,10 @@ class Traffic:
                 async with connect(path.source, path.destination, TIMEOUT) as streams:
                     while True:
                         began = time.monotonic()
-                        _, client = await _request(streams, path.url, STALL_LIMIT if established else TIMEOUT)
+                        if established:
+                            _, client = await _request(streams, path.url, STALL_LIMIT, self._may_stall)
+                        else:
+                            _, client = await _request(streams, path.url, TIMEOUT)
                         if Needs.STRICT_EGRESS in path.route.needs and client not in path.seen_as:
                             self._observe(path, Symptom.WRONG_ANSWER, f"an open connection has {client}")
                         established, self.last_answered[path.name] = True, began

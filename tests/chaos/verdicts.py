@@ -7,9 +7,11 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from tests.chaos.schedule import AGENTS, AGGREGATOR, NODE_CHANGES, REGISTRATIONS, Fault
+from tests.chaos.schedule import AGENTS, AGGREGATOR, NODE_CHANGES, NODES, REGISTRATIONS, Fault
 
 EGRESS_NODES = {"node-2", "node-3"}  # as in manifests/features.yaml
+# After these faults, another node must take the Egress IPs of the target.
+NODE_LOSSES = {"power-off", "cut-underlay", "ovs-gone", *NODE_CHANGES}
 MIN_SAMPLES = 12
 # The growth that counts as flat, by the last word of a measurement's name: (absolute, fraction).
 TOLERANCES = {"memory": (4096, 0.05), "descriptors": (4, 0.0), "disk": (256, 0.0), "counters": (0, 0.25)}
@@ -27,7 +29,6 @@ class Needs(enum.Flag):
 
     NOTHING = 0
     UNDERLAY = enum.auto()
-    NFTABLES = enum.auto()
     EGRESS_IP = enum.auto()
     EGRESS_LIST = enum.auto()
     STRICT_EGRESS = enum.auto()
@@ -39,11 +40,10 @@ class Needs(enum.Flag):
 
 @dataclass(frozen=True)
 class Route:
-    """The nodes that a path crosses, and the mechanisms that it uses."""
+    """The nodes that a path needs, and the mechanisms that it uses. An Egress IP needs no particular node."""
 
     nodes: frozenset[str]
     needs: Needs = Needs.NOTHING
-    transit: str = ""  # the node with the Egress IP or the NodePort
     pods: frozenset[str] = frozenset()  # the nodes with a Pod at an end of the path
     addressed: str = ""  # the node whose own address is part of the connections
     endpoint: str = ""  # the node of the Pod behind a Service
@@ -52,29 +52,18 @@ class Route:
 def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> str | None:
     """Return why one of the faults must cause the symptom, or None if the symptom is a violation."""
     faults = list(faults)
-    if symptom is Symptom.BROKEN and _fails_over_with_older_agent(route, faults):
-        return "the older release does not copy the NAT state of an Egress IP"
-    if symptom is Symptom.WRONG_ANSWER and _has_outdated_endpoint(route, faults):
-        return "a rebooted node reused the address of an endpoint while another node could not learn that"
-    if symptom is not Symptom.LEAK and Needs.EGRESS_IP in route.needs and _empties_egress_pool(faults):
-        if Needs.STRICT_EGRESS not in route.needs:
-            return "Pods use their node's address while no node is eligible for the Egress IP"
-        if symptom is not Symptom.WRONG_ANSWER:
-            return "a strict Egress drops traffic while no node is eligible for its addresses"
-    faults = [fault for fault in faults if fault.host in route.nodes]
-    restarting = {fault.host for fault in faults if fault.restarts_agent}
-    without_agent = {fault.kind for fault in faults if fault.host in restarting}
-    flushed = {fault.host for fault in faults if fault.kind == "flush-nftables"}
-    rolled_back = {fault.host for fault in faults if fault.kind == "rollback"}
-    unprotected = flushed & rolled_back and Needs.NFTABLES in route.needs
-    if unprotected and symptom is not Symptom.WRONG_ANSWER:
-        return "the older release does not protect its nftables rules"
-    rebooted = {fault.host for fault in faults if fault.kind == "reboot"}
-    if symptom is Symptom.LEAK and Needs.NODE_POLICY in route.needs and flushed & rebooted:
-        return "a booting node has no protected copy of its saved rules until its agent has started"
-    if symptom is Symptom.BROKEN and {"ovs-gone", "rollback"} <= without_agent:
-        return "the older release stores no conntrack snapshot"
-    reasons = (_exception(symptom, route, fault) for fault in faults)
+    if symptom is Symptom.LEAK:
+        boot = (Fault(kind, node) for kind in ("reboot", "flush-nftables") for node in route.nodes & {*NODES})
+        if Needs.NODE_POLICY in route.needs and all(each in faults for each in boot):
+            return "a booting node has no protected copy of its saved rules until its agent has started"
+        return None
+    if Needs.EGRESS_IP in route.needs and (reason := _egress_exception(symptom, route, faults)):
+        return reason
+    if symptom is Symptom.WRONG_ANSWER:
+        if _has_outdated_endpoint(route, faults):
+            return "a rebooted node reused the address of an endpoint while another node could not learn that"
+        return None
+    reasons = (_exception(symptom, route, fault) for fault in faults if fault.host in route.nodes)
     return next(filter(None, reasons), None)
 
 
@@ -86,30 +75,25 @@ def _has_outdated_endpoint(route: Route, faults: Sequence[Fault]) -> bool:
     )
 
 
-def _empties_egress_pool(faults: Sequence[Fault]) -> bool:
-    outages = {"power-off", "cut-underlay", "ovs-gone", *NODE_CHANGES}
-    lost = {fault.host for fault in faults if fault.kind in outages}
-    return lost >= EGRESS_NODES and any(fault.kind in REGISTRATIONS for fault in faults)
-
-
-def _fails_over_with_older_agent(route: Route, faults: Sequence[Fault]) -> bool:
-    return (
-        Needs.EGRESS_IP in route.needs
-        and any(
-            fault.kind in ("cut-underlay", "ovs-gone") and fault.host == route.transit for fault in faults
-        )
-        and any(fault.kind == "rollback" and fault.target in AGENTS for fault in faults)
-    )
+def _egress_exception(symptom: Symptom, route: Route, faults: Sequence[Fault]) -> str | None:
+    lost = {fault.host for fault in faults if fault.kind in NODE_LOSSES} & EGRESS_NODES
+    if symptom is Symptom.WRONG_ANSWER:
+        is_empty = lost == EGRESS_NODES and any(fault.kind in REGISTRATIONS for fault in faults)
+        if is_empty and Needs.STRICT_EGRESS not in route.needs:
+            return "Pods use their node's address while no node is eligible for the Egress IP"
+        return None
+    agents = (fault for fault in faults if fault.target in AGENTS)
+    without_agent = {fault.host for fault in agents if fault.kind in ("kill", "stop", "freeze")}
+    if lost and lost | without_agent >= EGRESS_NODES:
+        return "no node of the pool can take the Egress IP"
+    readdressed = {fault.host for fault in faults if fault.kind in ("change-address", *REGISTRATIONS)}
+    if symptom is Symptom.UNAVAILABLE and readdressed & EGRESS_NODES:
+        return "the tunnels to its node are replaced"
+    return None
 
 
 def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
     needs = route.needs
-    if fault.kind == "rollback" and Needs.STRICT_EGRESS in needs and fault.host in route.pods:
-        return "the older release ignores strictEnforcement"
-    if symptom in (Symptom.LEAK, Symptom.WRONG_ANSWER):
-        return None
-    if fault.kind == "rollback" and Needs.EGRESS_LIST in needs:
-        return "the older release does not assign the addresses in egressIPs"
     if fault.kind in ("power-off", "reboot"):
         return "its node lost power"
     if fault.replaces_pods and fault.host in route.pods:
@@ -117,7 +101,7 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
     if fault.kind in ("change-address", *REGISTRATIONS) and fault.host == route.addressed:
         return "it used a former address of its node"
     if fault.kind == "rollback" and Needs.SURICATA in needs:
-        return "the older release starts its own Suricata"
+        return "another release restarts Suricata with its own scripts"
     if symptom is Symptom.BROKEN:
         return None
     if fault.kind == "ovs-gone":
@@ -130,8 +114,6 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
         return "the older release holds DNS responses while it restarts"
     if fault.kind == "freeze" and Needs.DNS_INTERCEPTION in needs:
         return "Open vSwitch takes 3 seconds to notice a frozen agent"
-    if fault.kind == "rollback" and Needs.MULTICAST in needs:
-        return "the older release has no multicast"
     return None
 
 
@@ -165,5 +147,5 @@ def expected_restarts(fault: Fault, process: str) -> int:
         return int(process == f"{fault.target}/kubelet")
     if fault.kind == "ovs-gone":
         return int(process.startswith(f"{fault.target}/ovs"))
-    restarts = {"kill": 1, "stop": 1, "stop-multicluster": 1, "rollback": 3 if process in AGENTS else 2}
+    restarts = {"kill": 1, "stop": 1, "stop-multicluster": 1, "rollback": 2}
     return restarts.get(fault.kind, 0) if process == fault.target else 0

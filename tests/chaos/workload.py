@@ -19,7 +19,7 @@ from tests.chaos.cluster import MANIFESTS
 from tests.chaos.recovery import require
 from tests.chaos.schedule import NODES, PEER, Mode
 from tests.chaos.traffic import Path
-from tests.chaos.verdicts import EGRESS_NODES, Needs, Route
+from tests.chaos.verdicts import Needs, Route
 from tests.e2e.upgrades import document
 from tests.support.multicast import PORT, Host
 from tests.support.patience import stretched
@@ -53,7 +53,6 @@ async def apply_manifest(client: RestClient, name: str) -> None:
 class Workload:
     def __init__(self, lab: Lab, client: RestClient, mode: Mode) -> None:
         self._lab, self._client, self._mode = lab, client, mode
-        self._egress_nodes: dict[str, str] = {}
         self._remote, self._imported_ip = hosts.ABSENT, ""
         self._node_inode: int | None = None
         self.clients = Clients(lab, client, nodes=NODES[:2], endpoints=NODES[1:])
@@ -67,15 +66,13 @@ class Workload:
         await require("the permanent Pods", self.restore_pods)
         if self._mode is not Mode.BRIDGING:
             await netns.batch(self._lab.directory.control_netns, f"address add {PARTNER_SERVER} dev lo\n")
-            await require("the Egress IPs", self._find_egress_nodes)
+            await require("the Egress IPs", self._egress_ips_are_assigned)
         if self._mode is Mode.MULTICLUSTER:
             self._remote, self._imported_ip = await _import_service(ClusterSet(self._lab.name), self._client)
 
-    async def _find_egress_nodes(self) -> bool:
-        for name in EGRESS_IPS:
-            egress = (await self._client.request("GET", EGRESSES.path(name))).json()
-            self._egress_nodes[name] = egress.get("status", {}).get("egressNode", "")
-        return all(self._egress_nodes.values())
+    async def _egress_ips_are_assigned(self) -> bool:
+        egresses = [(await self._client.request("GET", EGRESSES.path(name))).json() for name in EGRESS_IPS]
+        return all(egress.get("status", {}).get("egressNode") for egress in egresses)
 
     async def restore_pods(self) -> bool:
         """Create the permanent Pods that are missing. Return True if all are ready, or raise LabError."""
@@ -117,7 +114,7 @@ class Workload:
         ends = self._pods() | {"outside": Host.outside(lab)}
         ends["partner"] = ends["outside"]._replace(ip=PARTNER_SERVER)
         ends["node-2"] = node if before and before == self._node_inode else hosts.ABSENT
-        allowed, denied = _paths(ends, node.ip, self._egress_nodes, self._mode)
+        allowed, denied = _paths(ends, node.ip, self._mode)
         # The secondary network has its own links between the nodes.
         source, server = (hosts.secondary(ends[name]) for name in POOL_PODS)
         nodes = frozenset(PODS[name] for name in POOL_PODS)
@@ -156,9 +153,7 @@ async def _import_service(clusterset: ClusterSet, client: RestClient) -> tuple[H
     return Host.of(remote), (await client.request("GET", path)).json()["spec"]["clusterIP"]
 
 
-def _paths(
-    ends: dict[str, Host], node_ip: str, egress_nodes: dict[str, str], mode: Mode
-) -> tuple[list[Path], list[Path]]:
+def _paths(ends: dict[str, Host], node_ip: str, mode: Mode) -> tuple[list[Path], list[Path]]:
     """Return the allowed and the denied paths."""
 
     def path(
@@ -168,40 +163,26 @@ def _paths(
         port: int,
         needs: Needs = Needs.NOTHING,
         via: tuple[str, int] | None = None,
-        transit: str = "",
         addressed: str = "",
     ) -> Path:
-        nodes = frozenset(PODS.get(end, end) for end in (source, server, transit) if end)
+        nodes = frozenset(PODS.get(end, end) for end in (source, server, addressed) if end)
         pods = frozenset(PODS[end] for end in (source, server) if end in PODS)
-        route = Route(nodes, needs | Needs.UNDERLAY if len(nodes) > 1 else needs, transit, pods, addressed)
+        route = Route(nodes, needs | Needs.UNDERLAY if len(nodes) > 1 else needs, pods, addressed)
         if via and Needs.MULTICAST not in needs:
             route = replace(route, endpoint=PODS[server])
         return Path(name, ends[source], ends[server], port, route, via)
 
     def egress_path(name: str, source: str, server: str, egress: str, needs: Needs = Needs.NOTHING) -> Path:
-        needs |= Needs.NFTABLES | Needs.EGRESS_IP
-        base = path(name, source, server, 8080, needs, transit=egress_nodes[egress])
-        route = base.route
-        if len(EGRESS_IPS[egress]) > 1:
-            route = replace(route, nodes=route.nodes | EGRESS_NODES, needs=route.needs | Needs.EGRESS_LIST)
-        return replace(base, route=route, seen_as=EGRESS_IPS[egress])
+        needs |= Needs.EGRESS_IP | (Needs.EGRESS_LIST if len(EGRESS_IPS[egress]) > 1 else Needs.NOTHING)
+        return replace(path(name, source, server, 8080, needs), seen_as=EGRESS_IPS[egress])
 
     allowed = [
         path("same node", "db", "web", 80),
         path("staged policy", "billing", "db", 80),
         path("between nodes", "client", "billing", 80),
         path("ClusterIP", "client", "web", 80, via=(CLUSTER_IP, 80)),
-        path(
-            "NodePort", "outside", "web", 80, Needs.NFTABLES, (node_ip, 30080), "node-2", addressed="node-2"
-        ),
-        path(
-            "allowed name",
-            "crawler",
-            "outside",
-            8080,
-            Needs.NFTABLES | Needs.DNS_INTERCEPTION,
-            addressed="node-3",
-        ),
+        path("NodePort", "outside", "web", 80, via=(node_ip, 30080), addressed="node-2"),
+        path("allowed name", "crawler", "outside", 8080, Needs.DNS_INTERCEPTION, addressed="node-3"),
         path("allowed URL", "client", "api", 80, Needs.SURICATA),
         path("allowed group", "client", "db", PORT, Needs.MULTICAST, ("239.1.1.1", PORT)),
     ]
@@ -213,7 +194,7 @@ def _paths(
         path("AdminNetworkPolicy", "billing", "client", 83),
         path("BaselineAdminNetworkPolicy", "billing", "db", 84),
         path("ClusterNetworkPolicy", "db", "billing", 85),
-        path("Node policy", "outside", "node-2", 86, Needs.NFTABLES | Needs.NODE_POLICY),
+        path("Node policy", "outside", "node-2", 86, Needs.NODE_POLICY),
         path("address without an allowed name", "crawler", "billing", 80),
         replace(path("denied URL", "client", "api", 80, Needs.SURICATA), url="/private"),
         path("denied group", "client", "db", PORT, Needs.MULTICAST, ("239.1.1.2", PORT)),
@@ -221,9 +202,9 @@ def _paths(
     ]
     if mode is Mode.BRIDGING:
         allowed += [
-            path("between pool Pods", "backup", "files", 80, Needs.NFTABLES),
-            path("to a pool Pod", "outside", "files", 80, Needs.NFTABLES),
-            path("ClusterIP from a pool Pod", "backup", "web", 80, Needs.NFTABLES, (CLUSTER_IP, 80)),
+            path("between pool Pods", "backup", "files", 80),
+            path("to a pool Pod", "outside", "files", 80),
+            path("ClusterIP from a pool Pod", "backup", "web", 80, via=(CLUSTER_IP, 80)),
         ]
         denied.append(path("NetworkPolicy for a pool Pod", "outside", "files", 81))
     else:
@@ -234,5 +215,5 @@ def _paths(
             egress_path("two Egress IPs", "shop", "outside", "shop", Needs.STRICT_EGRESS),
             egress_path("two Egress IPs, one local", "client", "outside", "shop", Needs.STRICT_EGRESS),
         ]
-        denied.append(path("strict Egress without an address", "db", "outside", 8080, Needs.STRICT_EGRESS))
+        denied.append(path("strict Egress without an address", "db", "outside", 8080))
     return allowed, denied

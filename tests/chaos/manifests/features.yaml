@@ -35,7 +35,6 @@ spec:
   externalIPPool: pool
   egressIP: 172.31.0.100
 ---
-# A separate pool, because a rolled-back controller would allocate the addresses in a list to the churn.
 apiVersion: crd.antrea.io/v1beta1
 kind: ExternalIPPool
 metadata: {name: shop}
