@@ -7,6 +7,7 @@ itself. Selectors default to the policy's Namespace, or to all Namespaces in a c
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from apis.antrea.policies import AntreaPolicy, AppliedTo, Peer
@@ -47,7 +48,34 @@ class Reader:
 
     def read_closed(self, policy: AntreaPolicy) -> Draft:
         """Parse the policy. Invalid rules allow no traffic instead of raising an error."""
+        for problem in ignored_peer_fields(policy):
+            self._warn(f"{title_of(policy)}: {problem}")
         return _Reading(policy, self._selectors, self._warn).draft()
+
+
+def ignored_peer_fields(policy: AntreaPolicy) -> Iterator[str]:
+    """Describe each peer that combines an ipBlock or fqdn with another field, so that only a part counts.
+
+    Such peers keep the meaning that they have in Antrea v2.7. Any other would change stored policies.
+    """
+    sides = [(f"ingress[{at}].from", rule.from_) for at, rule in enumerate(policy.spec.ingress or ())]
+    sides += [(f"egress[{at}].to", rule.to) for at, rule in enumerate(policy.spec.egress or ())]
+    for side, peers in sides:
+        for at, peer in enumerate(peers or ()):
+            if (peer.ip_block is not None or peer.fqdn) and (conflict := _conflict(peer)):
+                yield f"spec.{side}[{at}]: {conflict}, and must be a separate peer"
+
+
+def _conflict(peer: Peer) -> str:
+    """Name the field of the peer that is ignored, in the order of precedence of ``_Reading._rule``."""
+    if peer.ip_block is not None and peer.namespaces is not None:
+        return f"{'an fqdn or ipBlock' if peer.fqdn else 'an ipBlock'} beside namespaces is ignored"
+    if peer.ip_block is not None and peer.fqdn:
+        return "an fqdn or selector beside an ipBlock is ignored"
+    selectors = (peer.pod_selector, peer.namespace_selector, peer.external_entity_selector, peer.namespaces)
+    if any(each is not None for each in selectors):
+        return f"a selector beside an {'fqdn' if peer.fqdn else 'ipBlock'} is ignored"
+    return ""
 
 
 class _Reading:
@@ -131,9 +159,6 @@ class _Reading:
 
     def _other(self, peer: Peer, field: str) -> list[Other]:
         if peer.ip_block is not None:
-            if peer.pod_selector or peer.namespace_selector or peer.external_entity_selector:
-                problem = "a selector beside an ipBlock is ignored, and must be a separate peer"
-                self._warn(f"{title_of(self._policy)}: {field}: {problem}")
             block = encoded_block(self._policy, f"{field}.ipBlock", peer.ip_block, self._warn)
             return [] if block is None else [Block(block)]
         return [self._who(peer, field)]

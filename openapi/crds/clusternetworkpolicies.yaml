@@ -349,8 +349,8 @@ spec:
                       type: array
                       items:
                         description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
-                          `group`, `serviceAccount`. Do not combine `ipBlock` with other fields: only one of them
-                          takes effect. An empty entry is rejected; `podSelector: {}` selects all Pods.'
+                          `group`, `serviceAccount`. Combining `ipBlock` with another field causes a warning. An
+                          empty entry is rejected; `podSelector: {}` selects all Pods.'
                         type: object
                         properties:
                           podSelector:
@@ -792,8 +792,8 @@ spec:
                       type: array
                       items:
                         description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
-                          `group`, `serviceAccount`. Do not combine `ipBlock` or `fqdn` with other fields: only
-                          one of them takes effect. An empty entry is rejected; `podSelector: {}` selects all Pods.'
+                          `group`, `serviceAccount`. Combining `ipBlock` or `fqdn` with another field causes a warning.
+                          An empty entry is rejected; `podSelector: {}` selects all Pods.'
                         type: object
                         properties:
                           podSelector:
@@ -1102,7 +1102,7 @@ spec:
                   properties:
                     type:
                       description: 'Type of the condition: Realizable, RealizationFailure, WaitingForMulticluster,
-                        ScopeIgnored.'
+                        ScopeIgnored, PeerFieldIgnored.'
                       type: string
                     status:
                       description: True, False or Unknown.

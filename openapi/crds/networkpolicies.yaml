@@ -286,8 +286,8 @@ spec:
                       type: array
                       items:
                         description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
-                          `group`. Do not combine `ipBlock` with other fields: only one of them takes effect. An
-                          empty entry selects all Pods of the policy''s Namespace.'
+                          `group`. Combining `ipBlock` with another field causes a warning. An empty entry selects
+                          all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
@@ -670,8 +670,8 @@ spec:
                       type: array
                       items:
                         description: 'All selectors of one entry must match. Must be the entry''s only field: `nodeSelector`,
-                          `group`. Do not combine `ipBlock` or `fqdn` with other fields: only one of them takes
-                          effect. An empty entry selects all Pods of the policy''s Namespace.'
+                          `group`. Combining `ipBlock` or `fqdn` with another field causes a warning. An empty entry
+                          selects all Pods of the policy''s Namespace.'
                         type: object
                         properties:
                           podSelector:
@@ -933,7 +933,7 @@ spec:
                   properties:
                     type:
                       description: 'Type of the condition: Realizable, RealizationFailure, WaitingForMulticluster,
-                        ScopeIgnored.'
+                        ScopeIgnored, PeerFieldIgnored.'
                       type: string
                     status:
                       description: True, False or Unknown.

@@ -230,7 +230,7 @@ class Scope:
         alone = ", ".join(f"`{name}`" for name in fields if name in _EXCLUSIVE)
         text = f"All selectors of one entry must match. Must be the entry's only field: {alone}. "
         if ignoring := " or ".join(f"`{name}`" for name in ("ipBlock", "fqdn") if name in fields):
-            text += f"Do not combine {ignoring} with other fields: only one of them takes effect. "
+            text += f"Combining {ignoring} with another field causes a warning. "
         if self.cluster:
             return record(text + "An empty entry is rejected; `podSelector: {}` selects all Pods.", fields)
         return record(text + "An empty entry selects all Pods of the policy's Namespace.", fields)
@@ -366,7 +366,11 @@ def _status() -> Schema:
             "currentNodesRealized": integer("Number of Nodes that enforce this generation."),
             "desiredNodesRealized": integer("Number of Nodes that must enforce the policy."),
             "conditions": conditions(
-                "Realizable", "RealizationFailure", "WaitingForMulticluster", "ScopeIgnored"
+                "Realizable",
+                "RealizationFailure",
+                "WaitingForMulticluster",
+                "ScopeIgnored",
+                "PeerFieldIgnored",
             ),
         },
     )

@@ -32,6 +32,7 @@ MISTAKES = {
     "if this file is a patch": VALID.replace("priority: 1,", ""),
     "only support Allow": egress("{action: Drop, l7Protocols: [{http: {}}]}"),
     "beside an ipBlock": egress("{action: Drop, to: [{ipBlock: {cidr: 1.0.0.0/8}, podSelector: {}}]}"),
+    "beside an fqdn": egress("{action: Drop, to: [{fqdn: example.com, podSelector: {}}]}"),
     '"Accept", "Deny", "Pass"': upstream("Allow", "192.0.2.0/24"),
     "is not a CIDR": upstream("Deny", "192.0.2.1"),
     "IPv4-mapped": upstream("Deny", "::ffff:0:0/96"),

@@ -123,3 +123,14 @@ async def test_a_policy_about_other_clusters_says_that_it_waits(tmp_path: Path) 
             return [each["type"] for each in found] == ["Realizable"]
 
         await eventually(over, "it waits for nothing", ignoring=API_ERRORS)
+
+
+async def test_the_status_names_a_peer_with_an_ignored_field(tmp_path: Path) -> None:
+    async with running(tmp_path) as plane:
+        peer = {"fqdn": "example.com", "podSelector": {}}
+        spec = {**applied({"podSelector": {}}), "egress": [{"action": "Drop", "to": [peer], "name": "a"}]}
+        await plane.create(native("ClusterNetworkPolicy", "mixed", spec))
+        document = await status(plane, CLUSTER_POLICIES.path("mixed"), "Realized", 0)
+        _, ignored = document["status"]["conditions"]
+        assert (ignored["type"], ignored["status"]) == ("PeerFieldIgnored", "True")
+        assert ignored["message"].startswith("spec.egress[0].to[0]: a selector beside an fqdn is ignored")

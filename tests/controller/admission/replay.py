@@ -42,7 +42,7 @@ ADMINISTRATOR = {
     "groups": ["system:masters", "system:authenticated"],
 }
 UID = "705ab4f5-6393-11e8-b7cc-42010a800002"
-NOT_BUILT = re.compile(remark(r"\w+"))
+NOT_UPSTREAMS = re.compile(remark(r"\w+") + "|.* must be a separate peer")  # warnings
 
 Case = dict[str, Any]
 
@@ -156,7 +156,7 @@ def review(request: dict[str, Any], api_version: str = "admission.k8s.io/v1") ->
 
 
 def verdict(answer: dict[str, Any]) -> dict[str, Any]:
-    """An AdmissionReview's answer as recordings have it, without the warning that a feature is not built.
+    """An AdmissionReview's answer as recordings have it, without the warnings that upstream does not give.
     Nothing else may be in it."""
     assert {key: answer[key] for key in ("kind", "apiVersion")} == {
         "kind": "AdmissionReview",
@@ -173,7 +173,7 @@ def verdict(answer: dict[str, Any]) -> dict[str, Any]:
     if "patch" in response:
         assert response.pop("patchType") == "JSONPatch"
         found["patch"] = json.loads(base64.b64decode(response.pop("patch")))
-    warnings = [text for text in response.pop("warnings", ()) if not NOT_BUILT.fullmatch(text)]
+    warnings = [text for text in response.pop("warnings", ()) if not NOT_UPSTREAMS.fullmatch(text)]
     if warnings:
         found["warnings"] = warnings
     assert response == {}

@@ -319,3 +319,29 @@ def create(document: dict[str, Any]) -> AdmissionRequest:
         object=msgspec.Raw(body),
         old=None,
     )
+
+
+BLOCK, NAME = {"ipBlock": {"cidr": "192.0.2.0/24"}}, {"fqdn": "example.com"}
+OWN_NAMESPACE = {"namespaces": {"match": "Self"}}
+
+
+@pytest.mark.parametrize(
+    ("peer", "conflict"),
+    [
+        (BLOCK | SELECTOR, "a selector beside an ipBlock"),
+        (BLOCK | {"namespaceSelector": {}}, "a selector beside an ipBlock"),
+        (BLOCK | {"externalEntitySelector": {}}, "a selector beside an ipBlock"),
+        (BLOCK | OWN_NAMESPACE, "an ipBlock beside namespaces"),
+        (BLOCK | NAME, "an fqdn or selector beside an ipBlock"),
+        (BLOCK | NAME | OWN_NAMESPACE, "an fqdn or ipBlock beside namespaces"),
+        (NAME | SELECTOR, "a selector beside an fqdn"),
+        (NAME | OWN_NAMESPACE, "a selector beside an fqdn"),
+    ],
+)
+def test_a_peer_with_an_ignored_field_is_admitted_with_a_warning(peer: dict[str, Any], conflict: str) -> None:
+    rules = PolicyRules({"application"}.__contains__, nowhere, layer7=True)
+    verdict = rules(create(egress(action="Drop", to=[BLOCK, NAME, SELECTOR | OWN_NAMESPACE, peer])))
+    assert isinstance(verdict, Verdict)
+    assert verdict.allowed
+    [warning] = verdict.warnings
+    assert warning.endswith(f"spec.egress[0].to[3]: {conflict} is ignored, and must be a separate peer")

@@ -18,14 +18,17 @@ from computation.errors import MalformedObject
 from computation.native.clusterwide import ClusterReader
 from computation.native.groups import read_group
 from computation.native.reading import Reader
-from computation.reading import SelectorCache, ignore_warning
+from computation.reading import SelectorCache, Warn, ignore_warning
 
 _Object = TypeVar("_Object", AntreaPolicy, ClusterNetworkPolicy, Group)
 
 
-def policy_error(request: AdmissionRequest) -> str | None:
-    """Return an error if an Antrea NetworkPolicy or ClusterNetworkPolicy cannot be enforced as written."""
-    return _error(request, AntreaPolicy, lambda policy: Reader(ignore_warning).read_closed(policy).fault)
+def policy_error(request: AdmissionRequest, warn: Warn = ignore_warning) -> str | None:
+    """Return an error if an Antrea NetworkPolicy or ClusterNetworkPolicy cannot be enforced as written.
+
+    Calls ``warn`` for each field that the computation ignores.
+    """
+    return _error(request, AntreaPolicy, lambda policy: Reader(warn).read_closed(policy).fault)
 
 
 def cluster_policy_error(request: AdmissionRequest) -> str | None:

@@ -31,6 +31,7 @@ from controller.core.informers.inputs import Key
 from controller.core.status.realization import Realization, Summary
 from controller.core.status.writer import Statuses, Target, condition
 from controller.features.antreapolicy.status.clustersets import waiting
+from controller.features.antreapolicy.status.peers import mixed_peers
 from controller.features.antreapolicy.status.staging import invalid_open_connections, staged
 
 LONGEST: Final = 256  # characters of a message that names nodes
@@ -99,10 +100,9 @@ class Outcomes:
             self._statuses.forget(target)
             return
         meta = policy.metadata
-        scope = (
-            waiting(policy, self._stretched, self._multicluster) if isinstance(policy, AntreaPolicy) else None
-        )
-        found = (scope, staged(meta), invalid_open_connections(meta))
+        found = [staged(meta), invalid_open_connections(meta)]
+        if isinstance(policy, AntreaPolicy):
+            found = [waiting(policy, self._stretched, self._multicluster), mixed_peers(policy), *found]
         self._uids[target] = meta.uid
         self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)), fault)
         self._statuses.seen(target, policy.status, meta.resource_version)

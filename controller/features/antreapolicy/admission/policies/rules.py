@@ -20,6 +20,7 @@ LEGACY_TIERS: Final = frozenset(
     {"Emergency", "SecurityOps", "NetworkOps", "Platform", "Application", "Baseline"}
 )
 NODE_LABEL_LENGTH: Final = 12  # maximum length of a log label in a Node's kernel log
+MOST_IGNORED: Final = 10  # warnings about ignored fields; kube-apiserver truncates longer lists
 
 
 class PolicyRules:
@@ -46,8 +47,10 @@ class PolicyRules:
         kind = KINDS[request.kind.kind]
         policy = unmarshal(request.object, kind) if request.object else kind()
         spec: Spec = policy.spec or NetworkPolicySpec()
-        refusal = self.refusal(spec) or policy_error(request)
-        verdict = refused(refusal) if refusal else Verdict(True, warnings=warnings(spec))
+        ignored: list[str] = []
+        refusal = self.refusal(spec) or policy_error(request, ignored.append)
+        shown = [*ignored[:MOST_IGNORED], *warnings(spec)]
+        verdict = refused(refusal) if refusal else Verdict(True, warnings=shown)
         missing = self._missing_tier(spec)
         return self._unless_there(missing, verdict) if missing else verdict
 
