@@ -51,7 +51,7 @@ Upstream cannot tell a zero value from an absent key unless its Go field is a po
 class Loaded(typing.Generic[T]):
     """A configuration and the keys in the file that have no effect, as dotted paths.
 
-    ``warnings`` has one message for each unknown key that was ignored."""
+    ``warnings`` has one message for each unknown key that was ignored, and each gate without a value."""
 
     def __init__(self, value: T, inert: list[str], warnings: Sequence[str] = ()) -> None:
         self.value = value
@@ -94,11 +94,23 @@ def parse(text: str, shape: type[T], source: str, *, strict: bool = True) -> Loa
     warnings = [_unknown_key_message(source, key, nearest, ignored=not strict) for key, nearest in unknown]
     if strict and warnings:
         raise ConfigurationError(warnings[0])
+    warnings += _empty_gate_warnings(text, source)
     try:
         value = msgspec.convert(data, shape)
     except msgspec.ValidationError as error:
         raise ConfigurationError(_sentence(error, source)) from error
     return Loaded(value, inert, warnings)
+
+
+def _empty_gate_warnings(text: str, source: str) -> list[str]:
+    """Return a warning for each feature gate that is null. For other keys, null selects the default."""
+    gates = (userfiles.document(text, source) or {}).get("featureGates")
+    return [
+        f"featureGates.{name} in {source} has no value, which turns it off: write true or false, "
+        "or remove the line for the default."
+        for name, value in (gates.items() if isinstance(gates, dict) else ())
+        if value is None
+    ]
 
 
 def document(text: str, shape: type[Section], source: str, *, strict: bool = True) -> Any:

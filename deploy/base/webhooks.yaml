@@ -251,3 +251,27 @@ webhooks:
     sideEffects: None
     timeoutSeconds: 2
     failurePolicy: Ignore
+  # The same for the other kinds that are admitted while their feature gate is off, and for fields that have a gate.
+  - name: featuregatevalidator.antrea.io
+    clientConfig: {service: {name: antrea, namespace: kube-system, path: /validate/featuregate}}
+    rules:
+      - operations: [CREATE, UPDATE]
+        apiGroups: [crd.antrea.io]
+        apiVersions: ["*"]
+        resources:
+          [bgppolicies, egresses, externalippools, flowexporterdestinations, nodelatencymonitors, packetcaptures, trafficcontrols]
+        scope: Cluster
+      - operations: [CREATE, UPDATE]
+        apiGroups: [policy.networking.k8s.io]
+        apiVersions: ["*"]
+        resources: [adminnetworkpolicies, baselineadminnetworkpolicies]
+        scope: Cluster
+    matchConditions:
+      - name: gated
+        expression: >-
+          object.kind == 'Egress' ? has(object.spec.bandwidth)
+          : object.kind != 'ExternalIPPool' || has(object.spec.subnetInfo)
+    admissionReviewVersions: [v1, v1beta1]
+    sideEffects: None
+    timeoutSeconds: 2
+    failurePolicy: Ignore

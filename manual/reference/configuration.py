@@ -51,8 +51,8 @@ list. [Feature gates](../feature-gates.md) have their own page.
 ## Values
 
 - A duration is a string with a unit, such as `500ms`, `90s` or `2h`.
-- `null` selects a key's default. For the keys that upstream Antrea has, so do `""`, `0` and `[]`, unless the
-  description gives them a meaning. But `null` in a file turns a [feature gate](../feature-gates.md) off.
+- `null` selects the default of any key but a [feature gate](../feature-gates.md). For the keys that upstream
+  Antrea has, so do `""`, `0` and `[]`, unless the description gives them a meaning.
 - Values mean the same as in Antrea v2.7, with the exceptions in [Compatibility](../compatibility.md).
 - Most invalid values are startup errors. Some only cause a warning, so that they do not stop an upgrade.
 

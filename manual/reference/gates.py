@@ -15,7 +15,7 @@ write `featureGates: {NAME: true}` for each of the gate's components, and restar
 `antctl get featuregates` shows the current state.
 
 `AllAlpha` and `AllBeta` set all gates of a stage, except those that you set by name. A gate that the file
-omits has its default, but `NAME:` or `NAME: null` turns it **off**. An unknown gate is ignored with a
+omits has its default. An unknown gate, or [one without a value](known-limits.md), causes a
 warning. The stages are those of Antrea v2.7."""
 
 

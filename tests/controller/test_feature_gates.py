@@ -18,6 +18,7 @@ from controller.features.infos.paths import FeatureGatesPath
 from lab import gates as lab_gates
 from lab.directory import LabFacts
 from runtime.features import FeatureGates
+from tests.controller.admission.replay import webhooks
 from tests.support.gates import with_our_defaults
 
 CASES = json.loads((Path(__file__).parents[1] / "data" / "antctl" / "featuregates.json").read_text())["cases"]
@@ -112,3 +113,53 @@ async def test_the_agents_all_alpha_is_applied(config_maps: tuple[ConfigMaps, Re
     gates = await FeatureGatesPath(client, "kube-system", FeatureGates("C")).list()
     agent = {gate["name"]: gate["status"] for gate in gates if gate["component"] == "agent"}
     assert (agent["TrafficControl"], agent["BGPPolicy"]) == ("Enabled", "Disabled")
+
+
+async def test_gates_are_read_as_the_daemons_read_them(config_maps: tuple[ConfigMaps, RestClient]) -> None:
+    maps, client = config_maps
+    data = {"antrea-agent.conf": "featureGates: {Egress: null, BGPPolicy: 'on'}"}
+    maps.items = [own_config_map() | {"data": data}]
+    gates = await FeatureGatesPath(client, "kube-system", FeatureGates("C")).list()
+    agent = {gate["name"]: gate["status"] for gate in gates if gate["component"] == "agent"}
+    assert (agent["Egress"], agent["BGPPolicy"]) == ("Disabled", "Enabled")
+
+
+async def creation_warnings(kind: str, gates: dict[str, bool], client: RestClient | None) -> list[str]:
+    request = {"kind": {"kind": kind}, "resource": {}, "operation": "CREATE", "object": {"kind": kind}}
+    async with webhooks(gates, client=client) as served:
+        verdict = await served.review("/validate/featuregate", request)
+    assert verdict["allowed"]
+    return verdict.get("warnings", [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "agents", "controller", "named"),
+    [
+        ("TrafficControl", "{}", {}, "TrafficControl is true in antrea-agent.conf"),
+        ("TrafficControl", "{}", {"AllAlpha": True}, "TrafficControl is true in antrea-agent.conf"),
+        ("TrafficControl", "{TrafficControl: true}", {}, None),
+        ("TrafficControl", "{AllAlpha: true}", {}, None),
+        ("TrafficControl", None, {"TrafficControl": True}, None),
+        ("FlowExporterDestination", None, {}, "FlowExporter is true in antrea-agent.conf"),
+        ("ExternalIPPool", "{}", {}, None),
+        ("ExternalIPPool", "{AllBeta: }", {}, "EgressSeparateSubnet is true in antrea-agent.conf"),
+        ("AdminNetworkPolicy", "{AllAlpha: true}", {}, "is true in antrea-controller.conf"),
+        ("AdminNetworkPolicy", "{}", {"AdminNetworkPolicy": True}, None),
+    ],
+)
+async def test_an_object_whose_gate_is_off_is_admitted_with_a_warning(
+    kind: str,
+    agents: str | None,
+    controller: dict[str, bool],
+    named: str | None,
+    config_maps: tuple[ConfigMaps, RestClient],
+) -> None:
+    maps, client = config_maps
+    if agents:
+        maps.items = [own_config_map() | {"data": {"antrea-agent.conf": f"featureGates: {agents}"}}]
+    warnings = await creation_warnings(kind, controller, client)
+    assert [named in each for each in warnings] == [True] if named else not warnings
+
+
+async def test_a_gate_that_cannot_be_read_causes_no_warning() -> None:
+    assert await creation_warnings("TrafficControl", {}, None) == []

@@ -43,6 +43,7 @@ async def test_with_the_default_gates(default_gates: ControlPlane, api: Api, cas
 
 async def test_a_kind_whose_gate_is_off_says_so(default_gates: ControlPlane, api: Api) -> None:
     end_to_end.put_switched_off(api)
+    end_to_end.check_gate_warnings(api)
 
 
 async def test_a_policy_past_a_size_limit_is_rejected(default_gates: ControlPlane) -> None:

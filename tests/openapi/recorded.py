@@ -24,7 +24,8 @@ DATA = Path(__file__).parents[1] / "data" / "crd"
 JSON = "application/json"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
-_NOT_BUILT = re.compile(r'(, )?299 - "(' + remark(r"\w+") + f'|{SWITCHED_OFF})"')
+_GATE_OFF = r"[\w. ]+ has no effect until the feature gate [\w. -]+"
+_NOT_BUILT = re.compile(r'(, )?299 - "(' + remark(r"\w+") + f'|{SWITCHED_OFF}|{_GATE_OFF})"')
 _OWN_CONDITION = (  # of AntreaAgentInfo
     rb", \"CNIPluginReady\", \"TrafficEncrypted\", \"SecondaryBridgeReady\", \"HostNetworkReady\""
     rb", \"UpstreamStateRemoved\", \"PodsProtected\""

@@ -155,6 +155,16 @@ def test_feature_gate_without_a_value_is_off() -> None:
     assert not agent.parse("featureGates:\n  Egress:\n", AGENT).gates.enabled("Egress")
 
 
+@pytest.mark.parametrize("gate", ["Egress:", "AntreaPolicy: null", "AllBeta: ~"])
+def test_feature_gate_without_a_value_causes_a_warning_in_both_daemons_and_in_antctl(gate: str) -> None:
+    text = f"featureGates:\n  {gate}\n  Traceflow: false\n"
+    files = [AGENT, "antrea-controller.conf"]
+    warnings = [each for each in Settings(dict.fromkeys(files, text)).warnings() if "has no value" in each]
+    assert [each.partition(" has no value")[0] for each in warnings] == [
+        f"featureGates.{gate.partition(':')[0]} in {name}" for name in files
+    ]
+
+
 def test_gate_that_was_locked_later_stays_on_with_a_warning() -> None:
     settings = agent.parse("featureGates: {TopologyAwareHints: false}", AGENT)
     assert settings.gates.enabled("TopologyAwareHints")

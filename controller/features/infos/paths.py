@@ -13,8 +13,10 @@ from apiserver.request import Context
 from client.errors import ApiError, ConnectionFailed
 from client.resources import CONFIG_MAPS
 from client.rest import RestClient
-from runtime import log
+from runtime import config, log
 from runtime.features import GATES, REMOVED, FeatureGates, Gate
+from runtime.settings import DaemonConfig
+from runtime.userfiles import UserFileError
 
 logger = log.get("controller.api.paths")
 
@@ -62,14 +64,29 @@ class FeatureGatesPath:
         order = {"agent": 0, "controller": 1, "agent-windows": 2}
         return sorted(found, key=lambda entry: (order[entry["component"]], entry["name"]))
 
-    async def _from_config_map(self) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
+    async def agents_enable(self, name: str) -> bool:
+        """Return whether the agents are configured with a gate. Raises ApiError and ConnectionFailed."""
+        data = await self._files()
+        if "antrea-agent.conf" not in data:
+            return self._gates.enabled(name)
+        return _is_enabled(GATES[name], _gates_in(data, "antrea-agent.conf"), GATES[name].default)
+
+    async def _files(self) -> Mapping[str, str]:
         name = os.environ.get("ANTREA_CONFIG_MAP_NAME") or CONFIG_MAP
         try:
             body = await self._client.get(CONFIG_MAPS.path(name, self._namespace))
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return {}
+        return json.loads(body).get("data") or {}
+
+    async def _from_config_map(self) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
+        try:
+            data = await self._files()
         except (ApiError, ConnectionFailed) as error:
-            logger.log(log.V(1), "No ConfigMap %s/%s: %s", self._namespace, name, error)
+            logger.log(log.V(1), "Failed to read the ConfigMap with the feature gates: %s", error)
             return {}, {}
-        data = json.loads(body).get("data") or {}
         return _gates_in(data, "antrea-agent.conf"), _gates_in(data, "antrea-controller.conf")
 
     async def _windows(self) -> Mapping[str, Any] | None:
@@ -95,20 +112,22 @@ def _of(component: str) -> list[Gate]:
 
 
 def _gates_in(data: Mapping[str, str], key: str) -> Mapping[str, Any]:
-    from runtime import yamltext
-
     try:
-        document = yamltext.single(data.get(key) or "") or {}
-    except yamltext.YAMLError as error:
+        document = config.document(data.get(key) or "", DaemonConfig, key, strict=False)
+    except UserFileError as error:
         logger.warning("The key %s of the ConfigMap is not YAML: %s", key, error)
         return {}
     gates = document.get("featureGates") if isinstance(document, dict) else None
     return gates if isinstance(gates, dict) else {}
 
 
-def _entry(component: str, gate: Gate, written: Mapping[str, Any], running: FeatureGates) -> dict[str, str]:
+def _is_enabled(gate: Gate, written: Mapping[str, Any], otherwise: bool) -> bool:
     value = written.get(gate.name, written.get(f"All{gate.stage.value.title()}"))  # AllAlpha or AllBeta
-    enabled = value if isinstance(value, bool) else running.enabled(gate.name)
+    return value if isinstance(value, bool) else otherwise
+
+
+def _entry(component: str, gate: Gate, written: Mapping[str, Any], running: FeatureGates) -> dict[str, str]:
+    enabled = _is_enabled(gate, written, running.enabled(gate.name))
     return {
         "component": component,
         "name": gate.name,

@@ -17,7 +17,13 @@ NAMESPACE = "kube-system"
 RBAC = "rbac.authorization.k8s.io"
 FACTS = yaml.safe_load(Path(__file__).with_name("upstream.yaml").read_text())
 VERBS = {"read": ["get", "list", "watch"], "write": ["create", "update", "patch", "delete"]}
-OUR_WEBHOOKS = ("packetcapturenodevalidator", "enforcementvalidator", "sizevalidator", "externalnode")
+OUR_WEBHOOKS = (
+    "packetcapturenodevalidator",
+    "enforcementvalidator",
+    "sizevalidator",
+    "externalnode",
+    "featuregatevalidator",
+)
 
 
 def load(path: Path) -> list[Object]:

@@ -49,7 +49,7 @@ SWITCHED_OFF = {
 }
 # Here Egress is served as v1alpha2 too, and can have several addresses.
 DIFFERENT = {"kubectl-old-version", "e2e-egress-ips", *SWITCHED_OFF}
-_NOT_BUILT = re.compile(f"Warning: {remark('.*')}\n")
+_NOT_BUILT = re.compile(f"Warning: ({remark('.*')}|.* has no effect until the feature gate .*)\n")
 
 
 def named(name: str) -> pytest.MarkDecorator:
@@ -161,6 +161,25 @@ def put_switched_off(api: Api) -> None:
         assert answer.status == 400
         message = answer.json()["message"]
         assert re.search(rf"denied the request: {kind} needs the feature (gate )?{gate}[:,] ", message)
+
+
+def check_gate_warnings(api: Api) -> None:
+    """With the default gates, only objects and fields that need a further gate cause a warning."""
+    selected = {"appliedTo": {"podSelector": {}}}
+    redirect = {"direction": "Both", "action": "Redirect", "targetPort": {"ovsInternal": {"name": "out"}}}
+    egress = {**selected, "egressIP": "192.0.2.1"}
+    interval, limit = {"pingIntervalSeconds": 9}, {"bandwidth": {"rate": "1M", "burst": "1M"}}
+    for version, kind, plural, spec, gate in (
+        ("v1alpha2", "TrafficControl", "trafficcontrols", selected | redirect, "TrafficControl"),
+        ("v1alpha1", "NodeLatencyMonitor", "nodelatencymonitors", interval, "NodeLatencyMonitor"),
+        ("v1beta1", "Egress", "egresses", egress | limit, "EgressTrafficShaping"),
+        ("v1beta1", "Egress", "egresses", egress, None),
+    ):
+        group = f"crd.antrea.io/{version}"
+        body = {"apiVersion": group, "kind": kind, "metadata": {"name": "default"}, "spec": spec}
+        answer = api.request("POST", f"/apis/{group}/{plural}?dryRun=All", body, "application/json")
+        assert answer.status == 201, answer.json()
+        assert re.findall(r"until the feature gate (\w+)", answer.warnings) == ([gate] if gate else [])
 
 
 def _kubectl(plane: ControlPlane, case: Case) -> None:

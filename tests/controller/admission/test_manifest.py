@@ -15,7 +15,7 @@ from tests.controller.control_plane import PROJECT
 OPEN_PATHS = unauthenticated_paths(FEATURES)
 # Served, but not called unless the cluster's administrator asks for it, or by manifests of old.
 NOT_CALLED = {"/mutate/namespace", "/mutate/anp", "/validate/stored-only"}
-ONLY_WARNS = ("externalnode.antrea.io",)  # of objects that nothing acts on
+ONLY_WARNS = ("externalnode.antrea.io", "featuregatevalidator.antrea.io")  # of objects that nothing acts on
 
 
 def hooks(name: str) -> list[dict[str, Any]]:
@@ -61,7 +61,7 @@ namelabelmutator                 /mutate/namespace                  CU   -  /v1/
 
 def test_who_only_warns_refuses_nothing() -> None:
     found = [hook["failurePolicy"] for hook in hooks("base/webhooks.yaml") if hook["name"] in ONLY_WARNS]
-    assert found == ["Ignore"]
+    assert found == ["Ignore", "Ignore"]
 
 
 def test_each_webhook_is_called_as_antrea_has_it() -> None:
