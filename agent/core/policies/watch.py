@@ -7,7 +7,8 @@ A stream that ends is reopened, with jittered backoff if it was short-lived. An 
 event or undecodable data causes a full resync.
 
 With several controller replicas, missing heartbeats trigger a failover (`agent.core.policies.heartbeat`).
-With one, the stream stays open, but the agent counts as disconnected until data arrives.
+With one, the stream stays open, but the agent counts as disconnected until data arrives. If it has begun to
+watch Nodes itself by then, it resyncs.
 """
 
 from __future__ import annotations
@@ -235,6 +236,8 @@ class Watcher:
             pace = Pace()
             async for chunk in chunks:
                 if self._silent:
+                    if self.nodes is not None:
+                        self.nodes.resumed()
                     self._set_state(self._open)
                 await self._feed(stream, chunk, pace)
                 if until():
@@ -247,6 +250,8 @@ class Watcher:
             raise error
         self._report(str(error))
         self._set_state(self._open, silent=True)
+        if self.nodes is not None:
+            self.nodes.disconnected()
 
     async def _feed(self, stream: WatchStream, chunk: bytes, pace: Pace) -> None:
         """Decode a chunk and apply its events in batches of about BATCH."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import signal
 from contextlib import asynccontextmanager
 
 import msgspec
@@ -140,6 +141,20 @@ async def test_random_node_changes_reach_the_agent_through_either_source(plane):
                 await agent.agrees(watches)
                 agent.controller.error = None
         await plane.kube.delete(NODES.path(OWN))
+        await agent.agrees(watches=0)
+
+
+async def test_agent_learns_of_a_new_node_while_its_only_controller_hangs(plane, monkeypatch):
+    monkeypatch.setattr("agent.core.policies.heartbeat.SOLE_SILENCE", 1)
+    monkeypatch.setattr("agent.core.policies.watch.IDLE", 3600)
+    async with Agent(plane).running() as agent:
+        await eventually(lambda: agent.received)
+        await agent.agrees(watches=0)
+        plane.signal("controller", signal.SIGSTOP)
+        await plane.create(node("during", 3))
+        await agent.agrees(watches=1)
+        plane.signal("controller", signal.SIGCONT)
+        await plane.create(node("after", 4))
         await agent.agrees(watches=0)
 
 
