@@ -22,6 +22,11 @@ class NodePortLocal(FeatureSection):
             return range(0)
         return _ports(self.port_range or PORTS)
 
+    def custom_range(self, gates: FeatureGates) -> tuple[int, int] | None:
+        """Return the first and the last port, unless the feature is disabled or has the default range."""
+        ports = self.ports(gates)
+        return (ports[0], ports[-1]) if ports and ports != _ports(PORTS) else None
+
     def check(self, source: str, gates: FeatureGates, mode: TrafficMode) -> None:
         text = self.port_range
         usable = not (self.enable and text) or bool(_ports(text))

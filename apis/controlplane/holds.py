@@ -33,6 +33,7 @@ MAX_CONTROLLER_MESSAGE: Final = 16 << 20
 Name = Annotated[str, msgspec.Meta(max_length=320)]
 Address = Annotated[str, msgspec.Meta(max_length=45)]
 PackedAddress = Annotated[bytes, msgspec.Meta(min_length=16, max_length=16)]
+Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]
 Version = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 
@@ -124,6 +125,7 @@ class Claim(_Struct, frozen=True):
     version: Version = 0  # of the Pod with these addresses; 0 if the announcement has failed
     fresh: bool = False  # a controller has confirmed that no Node knows the addresses from an earlier Pod
     held: bool = False  # the Pod has started, and the agent enforces holds for it
+    node_port_local: tuple[Port, Port] | None = None  # the agent's range, unless it is the default
 
 
 class Claims(_Struct, frozen=True, tag=True):

@@ -95,6 +95,7 @@ class Controller:
         )
         planner = HoldPlanner(self.graph, self.stores, self.checkpoints)
         self.published.append(planner.published)
+        self.forwarded_ports = planner.forwarded
         self.claims = Claims(self.checkpoints, planner, self.pump.ask_together, value.wait_for_other_nodes)
         self.replicas = ReplicaHealth(
             environment.pod or socket.gethostname(),

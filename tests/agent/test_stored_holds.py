@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from agent.config import parse
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.interfaces import InterfaceStore
 from agent.core.policies.channel import ControllerChannel
@@ -29,7 +30,7 @@ HOLD = Hold("n2", True, ("10.10.1.2",), (Ports("TCP", 80, 81),))
 class Node:
     """An agent that has found the Pods, and has connected neither to Open vSwitch nor to a controller."""
 
-    def __init__(self, directory, kube=None):
+    def __init__(self, directory, kube=None, config=""):
         self.file = directory / "held-pods.json"
         self.programmer = FlowProgrammer(directory / "mgmt", NODE1, directory)
         self.channel = ControllerChannel("n1", None, lambda: 2)
@@ -41,7 +42,7 @@ class Node:
         agent = SimpleNamespace(
             switch=SimpleNamespace(programmer=self.programmer),
             policies=SimpleNamespace(channel=self.channel, on_state=lambda _: None, connected=True),
-            settings=SimpleNamespace(run_dir=directory),
+            settings=parse(f"runDir: {directory}\n{config}", "agent.conf"),
             interfaces=interfaces,
             kube=kube,
         )
@@ -87,6 +88,13 @@ async def test_intact_holds_are_declared_without_a_controller(node):
     await node.claims.restore()
     assert node.pods_with_flows() == ["a", "b"]
     assert await node.may_prune()
+
+
+async def test_stored_holds_survive_a_new_node_port_local_range(node, tmp_path):
+    restarted = Node(tmp_path, config="nodePortLocal: {enable: true, portRange: 40000-41000}")
+    await restarted.claims.restore()
+    assert restarted.pods_with_flows() == ["a", "b"]
+    assert {each.claim.node_port_local for each in restarted.claims.held} == {(40000, 41000)}
 
 
 @pytest.mark.parametrize("damage", DAMAGED)

@@ -26,14 +26,16 @@ from tests.support.waiting import eventually
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
 PORTS = [("TCP", 80), ("TCP", 81), ("TCP", 82), ("UDP", 80)]
-HOST_PORT = 8000
+HOST_PORT, NODE_PORT_LOCAL = 8000, 40500
 HELD, ALLOWED, DENIED = "held", "Allowed", "Denied"
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """No shared lab has NodePorts."""
-    with running_lab("holds", family="dual", proxy_all=True) as running:
+    config = tmp_path_factory.mktemp("holds") / "agent.conf"
+    config.write_text("nodePortLocal: {enable: true, portRange: 40000-41000}")
+    with running_lab("holds", family="dual", proxy_all=True, agent_config=config) as running:
         yield running
 
 
@@ -57,8 +59,9 @@ async def start(bed, name, node, app=""):
 
 
 def forward_host_port(bed):
-    """Do the work of the portmap plugin, which the lab's kubelet does not call."""
-    rule = f"ip daddr {NODES['node-2']} tcp dport {HOST_PORT} dnat to {bed.pods['vault'].ip(4)}:80"
+    """Do the work of the portmap plugin, which the lab's kubelet does not call, and of NodePortLocal."""
+    ports = f"{{ {HOST_PORT}, {NODE_PORT_LOCAL} }}"
+    rule = f"ip daddr {NODES['node-2']} tcp dport {ports} dnat to {bed.pods['vault'].ip(4)}:80"
     table = f"table ip hostport {{ chain in {{ type nat hook prerouting priority dstnat; {rule}; }}; }}"
     assert bed.lab.run_on_node("node-2", ["nft", table], stretched(30)).returncode == 0
 
@@ -159,6 +162,7 @@ async def hold_and_release(bed, prober, vault, web):
             (job, near, web.node_ports["TCP"], "TCP", ALLOWED, ALLOWED),
             (job, far, web.node_ports["TCP"], "TCP", HELD, ALLOWED),
             (job, far, HOST_PORT, "TCP", HELD, ALLOWED),
+            (job, far, NODE_PORT_LOCAL, "TCP", HELD, ALLOWED),
             ("db", own, 80, "TCP", HELD, ALLOWED),
             ("db", own, 81, "TCP", HELD, DENIED),
             ("db", own, 82, "TCP", ALLOWED, ALLOWED),

@@ -97,7 +97,8 @@ class PodClaims:
                 "%s. Keeping the existing flows until a controller has sent the holds again", error
             )
             self._open = {
-                name: HeldPod(each.name, _claim(each, held=True)) for name, each in interfaces.items()
+                name: HeldPod(each.name, self._new_claim(each, held=True))
+                for name, each in interfaces.items()
             }
             self._loop.trigger()
         self._send()
@@ -114,8 +115,9 @@ class PodClaims:
             if (interface := interfaces.get(claim.container) or ports.get(entry.port)) is None:
                 continue
             try:
-                expected = _claim(interface, version=claim.version, fresh=claim.fresh, held=True)
-                if (entry.port, claim) != (interface.name, expected):
+                expected = self._new_claim(interface, version=claim.version, fresh=claim.fresh, held=True)
+                entry.claim = replace(claim, node_port_local=expected.node_port_local)
+                if (entry.port, entry.claim) != (interface.name, expected):
                     raise ValueError("it does not match the Pod's interface")
                 async for _ in paced(hold_flows(build, claim.ips, entry.holds or ())):
                     pass
@@ -181,13 +183,21 @@ class PodClaims:
         self._was_fresh.setdefault(sandbox.container, self._fresh.take(sandbox.ips))
         return sandbox
 
+    def _new_claim(
+        self, interface: PodInterface, *, version: int = 0, fresh: bool = False, held: bool = False
+    ) -> Claim:
+        settings = self._agent.settings  # all agents have the same NodePortLocal range
+        custom = settings.config.node_port_local.custom_range(settings.gates)
+        ips = announced_addresses(interface)
+        return Claim(interface.container_id, *interface.key, ips, version, fresh, held, custom)
+
     async def _claim(self, interface: PodInterface, sandbox: Sandbox) -> None:
         timeout = self._agent.settings.config.policy_wait_timeout
         with suppress(TimeoutError):  # without a version, the Pod is held until kubelet has reported it
             await wait_for(self._until(lambda: bool(sandbox.version or sandbox.error)), timeout)
         if sandbox.error == NO_POD and not interface.pod_uid:
             return  # kubelet did not create this container, so no rule selects it
-        claim = _claim(interface, version=sandbox.version, fresh=self.is_fresh(interface))
+        claim = self._new_claim(interface, version=sandbox.version, fresh=self.is_fresh(interface))
         entry = self._open.setdefault(claim.container, HeldPod(interface.name, claim))
         self._send()
         async with asyncio.timeout(timeout + longest_wait(self._channel.cluster_size())):
@@ -298,10 +308,6 @@ def _is_primary(interface: PodInterface) -> bool:
 
 def _is_decided(entry: HeldPod) -> bool:
     return entry.holds is not None or bool(entry.refusal)
-
-
-def _claim(interface: PodInterface, *, version: int = 0, fresh: bool = False, held: bool = False) -> Claim:
-    return Claim(interface.container_id, *interface.key, announced_addresses(interface), version, fresh, held)
 
 
 def _retry(interface: PodInterface, reason: str) -> CNIError:

@@ -24,6 +24,7 @@ from computation.graph import Graph
 from computation.groups import APPLIED_TO_GROUPS
 from computation.peers import PeerRule, addresses_of, denying_spans, peer_groups, peer_rules
 from controller.core.pods.checkpoints import Checkpoints
+from controller.core.pods.forwarded import ForwardedPorts
 
 # Holds become coarser beyond these sizes, so that neither an outage nor one team's rules fill a switch.
 MAX_PRECISE_NODES: Final = 16
@@ -31,13 +32,6 @@ MAX_PORTS: Final = 4  # ranges for one address
 MAX_FORWARDED_PORTS: Final = 64  # ranges for a Node
 MAX_NETWORKS: Final = 20_000  # for one Pod; beyond this it does not start
 
-# The default ranges of NodePorts and NodePortLocal, at which a Node forwards connections to its Pods.
-FORWARDED: Final = tuple(
-    Ports(protocol, *ports) for protocol in ("TCP", "UDP") for ports in ((30000, 32767), (61000, 62000))
-)
-_FORWARDED_COARSE: Final = tuple(  # each is a single port mask
-    Ports(protocol, *ports) for protocol in ("TCP", "UDP") for ports in ((28672, 32767), (57344, 65535))
-)
 _ALL_TRAFFIC: Final = Ports("", 0, 0)
 
 
@@ -84,7 +78,9 @@ class HoldPlanner:
         self._graph = graph
         self._stores = stores
         self._pods, self._stale, self._progress = checkpoints.pods, checkpoints.stale, checkpoints.progress
-        self._coarse: dict[str, list[Hold]] = {}  # by Node; they are the same for all Pods
+        self.forwarded = ForwardedPorts()
+        # By Node, with their forwarded ports. They are the same for all Pods.
+        self._coarse: dict[str, tuple[frozenset[Ports], list[Hold]]] = {}
         checkpoints.listeners.append(self._invalidate)
 
     def published(self, changes: Iterable[Change]) -> None:
@@ -136,19 +132,23 @@ class HoldPlanner:
         if len(late) > MAX_LATE_NODES:
             raise Refused(too_many)
         holds: list[Hold] = []
+        coarse = len(late) > MAX_PRECISE_NODES
+        ranges = self.forwarded.ranges(claim, coarse=coarse) if late else frozenset()
         for each in sorted(late):
-            if len(late) <= MAX_PRECISE_NODES:
-                holds += yield from self._for_node(each, partial(exposure.could_pass, each), coarse=False)
+            if not coarse:
+                could_pass = partial(exposure.could_pass, each)
+                holds += yield from self._for_node(each, could_pass, ranges, coarse=False)
                 continue
-            if each not in self._coarse:
-                self._coarse[each] = yield from self._for_node(each, lambda _: True, coarse=True)
-            holds += self._coarse[each]
+            if each not in self._coarse or self._coarse[each][0] != ranges:
+                found = yield from self._for_node(each, lambda _: True, ranges, coarse=True)
+                self._coarse[each] = ranges, found
+            holds += self._coarse[each][1]
         if sum(len(hold.networks) for hold in holds) > MAX_NETWORKS:
             raise Refused(too_many)
         return tuple(holds)
 
     def _for_node(
-        self, node: str, could_pass: Callable[[PeerRule], bool], *, coarse: bool
+        self, node: str, could_pass: Callable[[PeerRule], bool], ranges: Set[Ports], *, coarse: bool
     ) -> Generator[None, None, list[Hold]]:
         """Return the holds for the targets of some rules. Coarse ones cover Pod CIDRs and all ports."""
         by_group = defaultdict[tuple[bool, str], set[Ports]](set)
@@ -168,7 +168,7 @@ class HoldPlanner:
                     network = str(cidr or from_bytes(address))
                     by_network[outgoing, network] |= {_ALL_TRAFFIC} if coarse and is_pod else ports
                 if outgoing and is_pod:
-                    forwarded.update(_FORWARDED_COARSE if coarse else FORWARDED)
+                    forwarded.update(ranges)
                     forwarded.update(self._pods.host_ports.get((member.pod.namespace, member.pod.name), ()))
             yield
         networks = defaultdict[tuple[bool, tuple[Ports, ...]], list[str]](list)

@@ -17,6 +17,7 @@ from controller.features.reachability.reviews import Reviews
 class Reachability(Feature):
     def add_watches(self, watches: Watches) -> None:
         self.inventory = Inventory()
+        self.inventory.services.on_change = self.controller.forwarded_ports.service_changed
         self.inventory.follow(watches)
 
     def serve(self, server: ApiServer) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from ipaddress import ip_address
 
 from apis.antrea.tiers import Tier
@@ -31,6 +31,7 @@ class Services(Table[Service]):
     def __init__(self) -> None:
         super().__init__(SERVICES, "Service", Service, lambda service: service)
         self._index: dict[str | int, list[Key]] = {}
+        self.on_change: Callable[[Service | None, Service | None], None] = lambda old, new: None
 
     @property
     def listed(self) -> bool:
@@ -44,6 +45,7 @@ class Services(Table[Service]):
                 del self._index[entry]
         for entry in _index_entries(new):
             self._index.setdefault(entry, []).append(key)
+        self.on_change(old, new)
 
     def at(self, address_or_node_port: str | int) -> list[Service]:
         """Return the Services at an address or NodePort. Raises StatusError (503) until synced."""

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from apis.controlplane.holds import AddressQuery, Hold, Ports
-from controller.core.pods import checkpoints, claims, holds, stale
+from client.watch import WatchFrame
+from controller.core.informers.watches import Watches
+from controller.core.pods import checkpoints, claims, forwarded, holds, stale
+from controller.features.reachability.feature import Reachability
 from runtime.loopclock import loop_time
 from runtime.pace import Pace
 from tests.controller.pods.replica import running
@@ -17,7 +22,7 @@ from tests.support.waiting import eventually
 A, B = "10.0.1.5", "10.0.1.6"
 NODE = ("10.0.2.1", "192.0.2.2")
 TO_VAULT, TO_DB = Hold("n2", True, ("10.0.2.2",)), Hold("n2", True, ("10.0.2.3",))
-TO_NODE_PORTS = Hold("n2", True, NODE, holds.FORWARDED)
+TO_NODE_PORTS = Hold("n2", True, NODE, forwarded.DEFAULT)
 
 
 @pytest.fixture(autouse=True)
@@ -124,6 +129,33 @@ async def test_with_many_late_nodes_holds_cover_pod_cidrs(replica, monkeypatch):
     monkeypatch.setattr(holds, "MAX_NETWORKS", 1)
     with pytest.raises(holds.Refused, match="Run antctl status"):
         await replica.holds(claim)
+
+
+@pytest.mark.parametrize(
+    ("precise_nodes", "node_ports", "local"),
+    [(16, (20080, 20500), (40000, 41000)), (0, (19968, 20511), (39936, 41023))],
+)
+async def test_hold_covers_custom_ranges_of_node_ports_and_node_port_local(
+    replica, monkeypatch, precise_nodes, node_ports, local
+):
+    monkeypatch.setattr(holds, "MAX_PRECISE_NODES", precise_nodes)
+    feature = Reachability(SimpleNamespace(forwarded_ports=replica.planner.forwarded))
+    feature.add_watches(Watches())
+    ports = [{"nodePort": port} for port in (20500, 20080, 31000)] + [{"nodePort": 31000, "protocol": "SCTP"}]
+    service = msgspec.json.encode({"metadata": {"name": "s", "namespace": "x"}, "spec": {"ports": ports}})
+    await replica.rule("vault", "Drop", "job")
+    claim = await replica.put("job", "n1", A)
+
+    async def held_ports(claim):
+        return set((await replica.holds(claim))[-1].ports)
+
+    default = await held_ports(claim)
+    custom = replace(claim, node_port_local=(40000, 41000))
+    assert await held_ports(custom) == default | {Ports("TCP", *local), Ports("UDP", *local)}
+    await feature.inventory.services.input.events([WatchFrame("ADDED", service)])
+    assert await held_ports(claim) == default | {Ports("TCP", *node_ports), Ports("SCTP", 31000, 31000)}
+    await feature.inventory.services.input.events([WatchFrame("DELETED", service)])
+    assert await held_ports(claim) == default
 
 
 async def test_a_peer_waits_for_the_acknowledgement_and_other_pods_do_not(replica):
