@@ -157,6 +157,7 @@ def test_a_hold_names_a_bounded_list_of_nodes_and_pods():
     [finding] = hold_findings([held(f"job-{number}", *late) for number in range(8)])
     assert "n0004 and 1995 more has not confirmed" in finding.cause
     assert finding.cause.endswith("shop/job-4 and 3 more.")
+    assert "can pass through kube-proxy or an external load balancer" in finding.remedy
     assert len(json.dumps(info("own", finding))) < 2000
 
 

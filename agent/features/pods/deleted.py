@@ -10,10 +10,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from agent.core.cni.mirrorpods import is_static
 from agent.core.cni.pods import list_local_pods, uid_unless_ended
 from agent.core.cni.recovery import gone
 from agent.core.context import Agent
-from agent.core.interfaces import InterfaceChange
+from agent.core.interfaces import InterfaceChange, InterfaceStore
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH
@@ -23,10 +24,34 @@ from agent.net.model import PodInterface
 from apis.antrea.drops import DropReason
 from apis.controlplane.holds import Checkpoint, EndedPod
 from client.informer import Informer
+from runtime import health
 from runtime.tasks import Supervisor
+from runtime.text import abbreviate
 from runtime.workqueue import ReconcileLoop, Retry
 
 _PRIORITY = HIGH + 200  # above all routes
+
+
+class MissingMirrors:
+    """Reports static Pods without a mirror Pod. A controller that starts meanwhile does not know them."""
+
+    def __init__(self, interfaces: InterfaceStore, uids: Informer[str]) -> None:
+        self.outage = health.Outage()
+        self._interfaces, self._uids = interfaces, uids
+        uids.on_change(self._check)
+        interfaces.subscribe(lambda _: self._check())
+
+    def _check(self) -> None:
+        static = {"/".join(each.key) for each in self._interfaces if is_static(each.pod_uid)}
+        missing = sorted(key for key in static if key not in self._uids.objects)
+        finding = health.Finding(
+            "mirror-pods",
+            "These static Pods have no mirror Pod, and lose their policies if antrea-controller restarts: "
+            f"{abbreviate(missing)}.",
+            "Look in kubelet's log for the reason, such as an admission rule that rejects the mirror Pod.",
+            health.Severity.WARNING,
+        )
+        self.outage.update(finding if missing and self._uids.synced else None)
 
 
 class DeletedPods:
@@ -38,6 +63,7 @@ class DeletedPods:
         self._uids.on_object(self._on_pod)
         self._uids.on_change(self._loop.trigger_now)
         agent.interfaces.subscribe(self._on_interface)
+        self._mirrors = MissingMirrors(agent.interfaces, self._uids)
         self.synced = asyncio.Event()  # set once the adopted Pods are checked
         self._channel = agent.policies.channel
         self._channel.listeners.append(self._on_message)
@@ -46,6 +72,7 @@ class DeletedPods:
     def start(self, supervisor: Supervisor) -> None:
         self._agent.local_pods.add(self._uids)
         supervisor.start("deleted-pods", self._loop.run)
+        supervisor.start("mirror-pods", lambda: health.keep_reporting(self._mirrors.outage.findings))
 
     def _on_pod(self, key: str, old_uid: str | None, new_uid: str | None) -> None:
         # A static Pod's interface does not have the UID of its mirror Pod, and so stays connected.

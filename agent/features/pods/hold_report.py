@@ -28,7 +28,8 @@ def hold_findings(held: Sequence[HeldPod]) -> Iterator[Finding]:
             HELD_PODS,
             f"The agent on {abbreviate(late)} has not confirmed the addresses of these Pods, so some of "
             f"their connections with it are held: {_names(announced)}.",
-            f"Start or repair that Node's agent, or delete the Node if it is gone for good ({_PAGE}).",
+            "Start or repair that Node's agent, or delete the Node if it is gone for good. Until then, "
+            f"denied connections can pass through kube-proxy or an external load balancer ({_PAGE}).",
             nodes=tuple(late),
         )
     if unannounced := [each for each in held if not each.claim.version]:

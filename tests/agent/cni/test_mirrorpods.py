@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -11,12 +12,17 @@ from aiohttp import web
 
 from agent.core.cni.errors import TRY_AGAIN_LATER, CNIError
 from agent.core.cni.mirrorpods import MirrorPods
-from agent.core.cni.pods import LocalPod
+from agent.core.cni.pods import LocalPod, uid_unless_ended
 from agent.core.cni.recovery import gone
 from agent.core.cni.requests import NetworkConfig, Request
+from agent.core.interfaces import InterfaceStore
+from agent.features.pods.deleted import MissingMirrors
 from agent.net.model import PodInterface
 from client.endpoint import Endpoint
+from client.informer import Informer
 from client.rest import RestClient
+from client.watch import WatchFrame
+from runtime.health import LASTING
 
 HASH, OTHER, UID = "0123456789abcdef" * 2, "f" * 32, "5f6ab9d2-7d7d-40f4-afe5-808db370c4f4"
 
@@ -106,3 +112,22 @@ def test_what_an_agent_that_starts_takes_for_ended(
 ) -> None:
     interface = PodInterface("web-1", "default", "web", "cid", "02:00:00:00:00:01", (), 1, runtime_uid)
     assert gone(interface, LocalPod("default", "web", **pod) if pod else None) is ended
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_static_pod_without_a_mirror_pod_is_reported_after_a_minute() -> None:
+    interfaces = InterfaceStore(
+        PodInterface(name, "default", name, name, f"02:00:00:00:00:0{port}", (), port, pod_uid=uid)
+        for port, (name, uid) in enumerate((("static", HASH), ("ordinary", UID)), 5)
+    )
+    uids = Informer("Pod", uid_unless_ended)
+    findings = MissingMirrors(interfaces, uids).outage.findings
+    await uids.list_started()
+    await uids.list_finished()
+    assert list(findings()) == []
+    await asyncio.sleep(LASTING)
+    [finding] = findings()
+    assert finding.cause.endswith("restarts: default/static.")
+    mirror = {"metadata": {"namespace": "default", "name": "static", "uid": UID}}
+    await uids.events([WatchFrame("ADDED", json.dumps(mirror).encode())])
+    assert list(findings()) == []
