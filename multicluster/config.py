@@ -65,6 +65,9 @@ class MultiClusterConfig(Section):
     enable_stretched_network_policy: bool = False
     """Exchange the label identities that [`scope: ClusterSet`](docs/tasks/multicluster-policies.md) needs.
     Set it in the leader and in all members."""
+    allowed_peer_cidrs: list[str] = msgspec.field(name="allowedPeerCIDRs", default_factory=list)
+    """The IPv4 ranges in which other members' Pod and Service ranges must lie. This member routes no others.
+    If empty, it accepts any unused range, and `antctl status` warns about public ones."""
 
     @property
     def exports_pod_ips(self) -> bool:
@@ -123,6 +126,7 @@ def _leader_election(value: MultiClusterConfig, source: str) -> tuple[LeaderElec
 
 def _check(value: MultiClusterConfig, source: str) -> None:
     value.pod_cidrs = [_cidr(each, "podCIDRs", source) for each in value.pod_cidrs if each]
+    value.allowed_peer_cidrs = [_cidr(each, "allowedPeerCIDRs", source) for each in value.allowed_peer_cidrs]
     value.service_cidr = value.service_cidr and _cidr(value.service_cidr, "serviceCIDR", source)
     for key, chosen, choices in (
         ("gatewayIPPrecedence", value.gateway_ip_precedence, ("private", "internal", "public", "external")),

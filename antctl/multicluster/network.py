@@ -27,6 +27,7 @@ def describe(kube: Kube, cluster_id: str, namespace: str, config: Object) -> Clu
         announced_pods=configured,
         hosts=_ipv4(each["address"] for each in addresses if each["type"].endswith("IP")),
         details=_tunnel(kube),
+        allowed=_ipv4(config.get("allowedPeerCIDRs", ())),
     )
 
 
@@ -35,7 +36,7 @@ def _ipv4(texts: Iterable[str]) -> Networks:
         networks = [ip_network(text, strict=False) for text in texts if text]
     except ValueError as error:
         raise CommandError(
-            f"{error}: check the Nodes, and the controller's serviceCIDR and podCIDRs"
+            f"{error}: check the Nodes, and the controller's serviceCIDR, podCIDRs and allowedPeerCIDRs"
         ) from error
     return tuple(each for each in networks if isinstance(each, IPv4Network))
 

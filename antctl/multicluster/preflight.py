@@ -115,6 +115,8 @@ def _compare(local: Cluster, peer: Cluster, pod_endpoints: bool, progress: Progr
         yield "".join(filter(str.isprintable, decision.message))
     else:
         progress(f"Path to cluster {peer.id}: {decision.path}. {decision.message}")
+    if decision.warning:
+        progress(f"Warning: {decision.warning} To limit the members' ranges, set allowedPeerCIDRs")
     here, there = (each.details or ClusterDetails() for each in (local, peer))
     if here.mtu and there.mtu and here.mtu != there.mtu:
         yield (

@@ -27,6 +27,10 @@ def _address(text: str) -> str:
     return f"{host}:{_port(port)}"
 
 
+def _ranges(text: str) -> list[str]:
+    return [str(IPv4Network(each)) for each in text.strip("[]").replace(",", " ").split()]
+
+
 def _lease_duration(text: str) -> str:
     try:
         periods.LEASE.check(text, "--set")
@@ -37,7 +41,8 @@ def _lease_duration(text: str) -> str:
 
 _PARSERS: dict[str, Callable[[str], object]] = {
     "serviceCIDR": lambda text: text and str(IPv4Network(text)),
-    "podCIDRs": lambda text: [str(IPv4Network(each)) for each in text.strip("[]").replace(",", " ").split()],
+    "podCIDRs": _ranges,
+    "allowedPeerCIDRs": _ranges,
     "gatewayIPPrecedence": lambda text: msgspec.convert(
         text, Literal["private", "internal", "public", "external"]
     ),

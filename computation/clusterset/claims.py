@@ -8,6 +8,17 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, collapse_addresses
 
 RESERVED = tuple(map(IPv4Network, ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4")))
+# Ranges that clusters use, and that the internet does not route.
+PRIVATE = tuple(
+    map(
+        IPv4Network,
+        ("10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15", "240.0.0.0/4"),
+    )
+)
+
+
+def is_within(network: IPv4Network, ranges: Iterable[IPv4Network]) -> bool:
+    return any(map(network.subnet_of, ranges))
 
 
 @dataclass(slots=True)

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, collapse_addresses
 from typing import Any
 
 from apis.multicluster import details, names
 from apis.multicluster.details import MAX_GATEWAYS, MAX_POD_CIDRS, ClusterDetails
 from apis.multicluster.names import DIRECT, REFUSED, TRANSLATED
 from apis.multicluster.tunnels import TUNNEL_RANGE, tunnel_address
-from computation.clusterset.claims import RESERVED, Claims
+from computation.clusterset.claims import PRIVATE, RESERVED, Claims, is_within
 
 SHORTEST_PREFIX = 8
 NO_GATEWAY = "NoGateway"
@@ -35,6 +35,7 @@ class Cluster:
     public_keys: frozenset[str] = frozenset()
     unusable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # its paths, by peer
     created: str = ""
+    allowed: Networks = ()  # in the local cluster, the ranges that peers may claim; if empty, any
 
     def ranges(self, path: str) -> Networks:
         return {DIRECT: self.pods, TRANSLATED: self.services + self.announced_pods}.get(path, ())
@@ -48,6 +49,7 @@ class Decision:
     ranges: Networks = ()  # routed to the peer
     unusable: tuple[str, ...] = ()  # the paths that this cluster rules out
     guarded: Networks = ()  # dropped while no tunnel leads to the peer
+    warning: str = ""  # names the peer's public ranges, unless this cluster allows them explicitly
 
 
 def parse_cluster(
@@ -112,14 +114,28 @@ def decide(
     services = {peer.id: peer.services for peer in ordered}
     for name, decision in decisions.items():
         ranges = guarded.get(name, ()) if decision.path == REFUSED else decision.ranges + services[name]
-        decisions[name] = replace(decision, guarded=planner.foreign(ranges))
+        foreign = planner.foreign(ranges)
+        warning = "" if local.allowed else _public_ranges(name, foreign)
+        decisions[name] = replace(decision, guarded=foreign, warning=warning)
     return decisions
+
+
+def _public_ranges(cluster_id: str, ranges: Networks) -> str:
+    public = [str(each) for each in ranges if not is_within(each, PRIVATE)]
+    more = f" and {len(public) - 3} more ranges" if len(public) > 3 else ""
+    if not public:
+        return ""
+    return (
+        f"Cluster {cluster_id} claims the public addresses {', '.join(public[:3])}{more}, so this cluster's "
+        "packets for them can go to that cluster, or be dropped."
+    )
 
 
 class _Planner:
     def __init__(self, local: Cluster, pod_endpoints: bool) -> None:
         self._local = local
         self._pod_endpoints = pod_endpoints
+        self._allowed = tuple(collapse_addresses(local.allowed))
         self._claims = Claims()
         self._keys = dict.fromkeys(local.public_keys, local.id)
         self._tunnels: dict[IPv4Address, str] = {}  # cluster IDs by address inside WireGuard
@@ -135,7 +151,8 @@ class _Planner:
             self._fixed[-1].add(networks, owner)
 
     def claim(self, peer: Cluster, ranges: Networks) -> None:
-        free = [each for each in ranges + peer.hosts if not self._claims.overlap(each)]
+        claimed = (*filter(self._is_allowed, ranges), *peer.hosts)
+        free = [each for each in claimed if not self._claims.overlap(each)]
         self._claims.add(free, f"cluster {peer.id}")
         for key in peer.public_keys:
             self._keys.setdefault(key, peer.id)
@@ -150,12 +167,15 @@ class _Planner:
         return decision
 
     def foreign(self, networks: Networks) -> Networks:
-        """Return the valid ranges that overlap nothing in this cluster."""
+        """Return the valid and allowed ranges that overlap nothing in this cluster."""
         return tuple(
             each
-            for each in dict.fromkeys(networks)
+            for each in filter(self._is_allowed, dict.fromkeys(networks))
             if each.prefixlen >= SHORTEST_PREFIX and not any(claims.overlap(each) for claims in self._fixed)
         )
+
+    def _is_allowed(self, network: IPv4Network) -> bool:
+        return not self._allowed or is_within(network, self._allowed)
 
     def _choose(self, peer: Cluster) -> Decision:
         if problem := tunnel_mismatch(self._local, peer):
@@ -163,24 +183,24 @@ class _Planner:
         overlap = self._overlap(peer, "gateway address", peer.hosts)
         if problem := overlap or self._shared_key(peer) or self._shared_tunnel(peer):
             return Decision(REFUSED, "GatewayConflict", problem, unusable=(DIRECT, TRANSLATED))
-        announced = self._overlap(peer, "Pod range", peer.announced_pods)
+        announced = self._range_problem(peer, "Pod range", peer.announced_pods)
         problems = {
-            DIRECT: self._overlap(peer, "Pod range", peer.pods),
-            TRANSLATED: self._overlap(peer, "Service range", peer.services)
+            DIRECT: self._range_problem(peer, "Pod range", peer.pods),
+            TRANSLATED: self._range_problem(peer, "Service range", peer.services)
             or (announced if self._pod_endpoints else ""),
         }
         unusable = tuple(path for path, problem in problems.items() if problem)
         for path in problems.keys() - unusable:
             if path in peer.unusable.get(self._local.id, ()):
-                problems[path] = (
-                    f"Cluster {peer.id} rules out a {path} path; its ClusterInfoImport names the overlap."
-                )
+                problems[path] = f"Cluster {peer.id} rules out a {path} path; its ClusterInfoImport says why."
         if peer.pods and self._local.pods and not problems[DIRECT]:
             return Decision(
                 DIRECT, "Direct", "Pods reach each other with their own addresses.", peer.pods, unusable
             )
         if problems[TRANSLATED]:
-            message = _join(*problems.values(), "Give the clusters distinct ranges.")
+            remedy = "Give the clusters distinct ranges"
+            remedy += ", and list them in allowedPeerCIDRs." if self._allowed else "."
+            message = _join(*problems.values(), remedy)
             return Decision(REFUSED, "RangeOverlap", message, (), unusable)
         message = _join(problems[DIRECT], announced, "The elected gateways translate addresses.")
         return Decision(
@@ -190,6 +210,12 @@ class _Planner:
             peer.services if announced else peer.ranges(TRANSLATED),
             unusable,
         )
+
+    def _range_problem(self, peer: Cluster, what: str, networks: Networks) -> str:
+        for network in networks:
+            if not self._is_allowed(network):
+                return f"The {what} {network} of cluster {peer.id} is outside allowedPeerCIDRs."
+        return self._overlap(peer, what, networks)
 
     def _overlap(self, peer: Cluster, what: str, networks: Networks) -> str:
         for network in networks:

@@ -23,7 +23,7 @@ class Member(Context):
         self.connection = connection
         self.cluster_id = connection.membership.cluster_id
         self.joining = asyncio.Event()  # no tunnel exists, and the first one waits for may_connect
-        self.may_connect = asyncio.Event()  # replicated policies are realized, except on slow Nodes
+        self.may_connect = asyncio.Event()  # replicated policies are realized on all Nodes
         self.leader = connection.client
         self.leader_namespace = connection.membership.leader_namespace
         self.exports = self.store(RESOURCE_EXPORTS, "ResourceExport", self.leader_namespace, self.leader)

@@ -7,9 +7,10 @@ has its MemberClusterAnnounce, so that agents keep dropping the packets for its 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from ipaddress import IPv4Network
 
 from apis.multicluster import details, guarded, names
 from client.informer import Index
@@ -22,11 +23,15 @@ from multicluster.member.exporter import Exporter
 from multicluster.member.gateways import Gateways
 from multicluster.sources import parse_cluster_export
 from multicluster.store import Document, Snapshot, annotations_of, reconcile_loop, work_queue
-from runtime import log
+from runtime import health, log
 
 logger = log.get(__name__)
 
 Plan = Mapping[str, tuple[Document, Decision]]  # ClusterInfoImports by name
+_LIMIT_RANGES = (
+    f"List the ranges that members may use in allowedPeerCIDRs of {names.CONTROLLER} "
+    "(docs/tasks/multicluster-gateways.md#accepted-traffic)."
+)
 
 
 class Peers:
@@ -55,6 +60,7 @@ class Peers:
         await self._gateways.ready.wait()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._queue.run())
+            group.create_task(health.keep_reporting(self._findings))
             await self._member.wait_synced()
             if not self._imports.objects:  # no tunnel exists yet
                 self._member.joining.set()
@@ -62,6 +68,11 @@ class Peers:
             group.create_task(self._loop.run())
             await self._planned.wait()
             group.create_task(self._exporter.run())
+
+    def _findings(self) -> Iterator[health.Finding]:
+        for _, decision in self._plan.values():
+            if decision.warning:
+                yield health.Finding("mc-ranges", decision.warning, _LIMIT_RANGES, health.Severity.WARNING)
 
     def _peer_id(self, export: Snapshot) -> str | None:
         if (
@@ -104,7 +115,8 @@ class Peers:
             listener()
 
     async def _evaluate(self) -> None:
-        local = self._gateways.local
+        allowed = tuple(map(IPv4Network, self._member.config.allowed_peer_cidrs))
+        local = replace(self._gateways.local, allowed=allowed)
         exports = [self._exports[each][0] for each in self._exports.groups]
         if self._planned.is_set():
             in_use = [document for document, _ in self._plan.values()]

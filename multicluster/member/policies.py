@@ -18,15 +18,13 @@ from client.resources import CLUSTER_POLICIES, EVENTS, RESOURCE_IMPORTS, TIERS
 from multicluster.conditions import cluster_status, condition
 from multicluster.member.context import Member
 from multicluster.store import Document, Snapshot, annotations_of, work_queue
-from runtime import log
+from runtime import health, log
 from runtime.clock import stamp
-from runtime.loopclock import loop_time
-from runtime.timeouts import wait_for_event
 
 logger = log.get(__name__)
 
 FAILED = "ACNPImportFailed"
-REALIZE_SECONDS = 60.0  # the wait for slow Nodes, so that a dead one cannot keep its cluster from joining
+REALIZE_SECONDS = 60.0  # a joining member that waits longer for its policies reports a health finding
 
 
 def _copy_name(found: Snapshot) -> str | None:
@@ -48,12 +46,15 @@ def _realized(policy: Document) -> Document:
 
 
 def _obstacle(name: str, conditions: list[Document] | None) -> str:
-    """Return why a copy is not realized, or "" if it only waits for slow Nodes."""
+    """Return why a copy is not realized."""
     match conditions:
         case [{"message": message}]:
             return str(message)
         case [_, {"reason": "Realizing"}]:
-            return ""
+            return (
+                f"some Nodes have not realized {name}: antctl status names them. "
+                "Repair their agents, or delete Nodes that no longer run"
+            )
         case [_, {"reason": phase}]:
             return f"ACNP {name} is {phase}: check its status, and that antrea-controller runs"
     return f"ACNP {name} has not been created yet"
@@ -85,17 +86,15 @@ class PolicyImports:
     async def _allow_connecting(self) -> None:
         """Hold back a joining member's tunnels, so that no packet arrives before its policy."""
         await self._member.joining.wait()
-        deadline = None
-        while unrealized := self._unrealized():
-            obstacles = "; ".join(filter(None, (_obstacle(n, self._conditions.get(n)) for n in unrealized)))
-            deadline = None if obstacles else deadline or loop_time() + REALIZE_SECONDS
-            slow = f"some Nodes have not realized {', '.join(unrealized)}"
-            if deadline and loop_time() >= deadline:
-                logger.warning("Connecting to other clusters although %s. Run antctl status", slow)
-                break
-            self._set_ready(f"Not connected to other clusters: {obstacles or slow}")
-            self._progress.clear()
-            await wait_for_event(self._progress, deadline)
+        outage = health.Outage(REALIZE_SECONDS)
+        with health.reporting(outage.findings):
+            while unrealized := self._unrealized():
+                obstacles = "; ".join(_obstacle(name, self._conditions.get(name)) for name in unrealized)
+                problem = f"Not connected to other clusters: {obstacles}"
+                self._set_ready(problem)
+                outage.update(health.Finding("mc-policies", f"{problem}.", "antctl mc status"))
+                self._progress.clear()
+                await self._progress.wait()
         self._set_ready("")
         self._member.may_connect.set()
 

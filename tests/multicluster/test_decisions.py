@@ -146,6 +146,26 @@ def test_an_overlap_is_named_and_refused_only_if_no_path_works(peer: Cluster, pa
 
 
 @pytest.mark.parametrize(
+    ("pods", "services", "allowed", "path", "guarded", "warns"),
+    [
+        ("100.64.0.0/16", "172.20.0.0/16", (), "direct", 2, False),
+        ("172.0.0.0/8", "10.97.0.0/16", (), "direct", 2, True),
+        ("10.2.0.0/16", "11.0.0.0/16", (), "direct", 2, True),
+        ("10.2.0.0/16", "11.0.0.0/16", ("10.0.0.0/8",), "direct", 1, False),
+        ("11.0.0.0/16", "10.97.0.0/16", ("10.0.0.0/8",), "translated", 1, False),
+        ("10.2.0.0/15", "11.0.0.0/16", ("10.2.0.0/16",), "refused", 0, False),
+        ("10.2.0.0/15", "11.0.0.0/16", ("10.2.0.0/16", "10.3.0.0/16"), "direct", 1, False),
+    ],
+)
+def test_ranges_outside_the_allowed_ones_are_neither_routed_nor_dropped(
+    pods: str, services: str, allowed: tuple[str, ...], path: str, guarded: int, warns: bool
+) -> None:
+    local = cluster(1, "10.1.0.0/16", "10.96.0.0/16", allowed=tuple(map(IPv4Network, allowed)))
+    decision = decide(local, [cluster(2, pods, services)])["c2"]
+    assert (decision.path, len(decision.guarded), bool(decision.warning)) == (path, guarded, warns)
+
+
+@pytest.mark.parametrize(
     "claim", [{"pods": "249.0.0.0/8", "services": "250.0.0.0/8"}, {"hosts": "198.18.53.64"}]
 )
 def test_an_older_member_cannot_take_the_wireguard_address_of_another(claim: dict[str, str]) -> None:

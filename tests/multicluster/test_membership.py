@@ -24,6 +24,7 @@ from client.resources import (
     SERVICES,
 )
 from multicluster.leader import members
+from runtime import health
 from tests.multicluster.clusters import Cluster, ClusterSet, expect
 
 pytestmark = pytest.mark.daemons
@@ -315,6 +316,30 @@ async def test_an_older_member_cannot_take_a_range_that_is_in_use(clusters: Clus
     await east.expect_condition(CLUSTER_INFO_IMPORTS, "south-clusterinfo", "Accepted True Translated")
     await leader.delete(RESOURCE_EXPORTS, "south-clusterinfo")
     await east.expect_condition(CLUSTER_INFO_IMPORTS, "north-clusterinfo", "Accepted True Translated")
+
+
+async def test_a_public_range_is_a_warning_until_allowed_peer_cidrs_decides(clusters: ClusterSet) -> None:
+    east, west = clusters.members
+    await west.stop()
+
+    async def warnings() -> list[bool]:
+        found = [each for each in health.findings() if each.component == "mc-ranges"]
+        return ["north claims the public addresses 11.0.0.0/8" in each.cause for each in found]
+
+    await clusters.announce("north", "11.0.0.0/8", "192.168.3.1")
+    await expect(warnings, [True])
+    east.config.allowed_peer_cidrs = ["10.0.0.0/8"]
+    await east.restart()
+    await east.expect_condition(
+        CLUSTER_INFO_IMPORTS, "north-clusterinfo", "Accepted False RangeOverlap", "allowedPeerCIDRs"
+    )
+    annotations = await east.get(CLUSTER_INFO_IMPORTS, "north-clusterinfo", "metadata", "annotations")
+    assert guarded.decode(annotations) == (), "the refused range is not dropped either"
+    await east.expect_condition(CLUSTER_INFO_IMPORTS, "west-clusterinfo", "Accepted True Direct")
+    east.config.allowed_peer_cidrs.append("11.0.0.0/8")
+    await east.restart()
+    await east.expect_condition(CLUSTER_INFO_IMPORTS, "north-clusterinfo", "Accepted True Translated")
+    assert await warnings() == []
 
 
 async def test_a_member_that_leaves_before_it_has_a_finalizer_loses_its_exports(clusters: ClusterSet) -> None:

@@ -18,6 +18,7 @@ from lab import bootstrap, pods
 from multicluster.leader.identity_pool import BLOCK, CONFIG_MAP, REUSE_SECONDS, IdentityPool
 from multicluster.member import policies
 from multicluster.store import Document
+from runtime import health
 from tests.multicluster.clusters import Cluster, ClusterSet, expect
 
 pytestmark = pytest.mark.daemons
@@ -137,7 +138,7 @@ async def expect_disconnected(member: Cluster, text: str) -> None:
     assert await member.list_names(r.CLUSTER_INFO_IMPORTS) == set()
 
 
-async def test_a_joining_member_waits_for_its_policies_and_times_out_only_for_slow_nodes(
+async def test_a_joining_member_waits_until_every_node_has_realized_its_policies(
     stretched: ClusterSet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leader, east, west = stretched.all
@@ -164,6 +165,10 @@ async def test_a_joining_member_waits_for_its_policies_and_times_out_only_for_sl
     await set_phase(west, "Realizing", {"type": "RealizationFailure", "status": "True"})
     await expect_disconnected(west, f"{COPY} is Failed")
     await set_phase(west, "Realizing")
+    await expect_disconnected(west, f"some Nodes have not realized {COPY}")
+    [finding] = (each for each in health.findings() if each.component == "mc-policies")
+    assert "delete Nodes that no longer run" in finding.cause
+    await set_phase(west, "Realized")
     await west.expect_names(r.CLUSTER_INFO_IMPORTS, "east-clusterinfo")
     await west.expect_condition(r.CLUSTER_SETS, "set", "Ready True")
 

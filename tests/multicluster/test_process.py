@@ -23,6 +23,7 @@ from tests.support import periods
     [
         ("serviceCIDR: fd00::/112", "serviceCIDR .* write an IPv4 range"),
         ("podCIDRs: ['', nonsense]", "podCIDRs .* 'nonsense'"),
+        ("allowedPeerCIDRs: ['']", "allowedPeerCIDRs .* write an IPv4 range"),
         ("endpointIPType: NodePort", "endpointIPType .* ClusterIP or PodIP"),
         ("gatewayIPPrecedence: any", "gatewayIPPrecedence .* private"),
         ("metrics: {bindAddress: '8080'}", "metrics.bindAddress .* HOST:PORT"),

@@ -14,6 +14,7 @@ crds:
 # The controller's settings: see docs/reference/configuration/antrea-mc-controller.md.
 serviceCIDR: ""
 podCIDRs: []
+allowedPeerCIDRs: []
 gatewayIPPrecedence: private
 endpointIPType: ClusterIP
 enableStretchedNetworkPolicy: false

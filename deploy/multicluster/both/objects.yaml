@@ -206,6 +206,7 @@ data:
     leaderElection: {leaseDuration: 3s}
     serviceCIDR: ""
     podCIDRs: []
+    allowedPeerCIDRs: []
     gatewayIPPrecedence: private
     endpointIPType: ClusterIP
     enableStretchedNetworkPolicy: false

@@ -35,6 +35,7 @@ data:
     leaderElection: {leaseDuration: 3s}
     serviceCIDR: ""
     podCIDRs: []
+    allowedPeerCIDRs: []
     gatewayIPPrecedence: private
     endpointIPType: ClusterIP
     enableStretchedNetworkPolicy: false
