@@ -79,7 +79,7 @@ class CollectorSink(Sink):
             await backoff.wait()
 
     async def _forward(self, sender: Sender) -> None:
-        if not self._queue:  # otherwise the first batch shows whether the collector works
+        if not self._queue and sender.works:  # otherwise the first batch shows whether the collector works
             self.problem = ""
         try:
             while True:
@@ -108,9 +108,9 @@ class CollectorSink(Sink):
                 logger.warning("Records beyond maxIPFIXMsgSize lose labels and HTTP requests, or are dropped")
             self.dropped += sender.dropped - dropped
             self.sent += len(batch) - (sender.dropped - dropped)
-            if self.problem:
+            if self.problem and sender.works:
                 logger.info("flowCollector works again; %d records were dropped so far", self.dropped)
-            self.problem = ""
+                self.problem = ""
         self._overflowing = False
 
     async def _connect(self) -> Sender:

@@ -117,6 +117,9 @@ class FlowExporter(FeatureSection):
         if self.enable and self.domain_names and split_address(self.flow_collector_addr)[2] != "grpc":
             remedy = f"use gRPC, as in {AGGREGATOR}:14739:grpc"
             yield wrong("flowCollectorAddr", self.flow_collector_addr, "which gets no domain names", remedy)
+        if self.enable and split_address(self.flow_collector_addr)[2] == "udp":
+            result = "so records that the network drops are lost without an error"
+            yield wrong("flowCollectorAddr", self.flow_collector_addr, result, "prefer tcp, tls or grpc")
         for name, key, least in (
             ("flow_poll_interval", "flowPollInterval", 1),
             ("active_flow_export_timeout", "activeFlowExportTimeout", 0),

@@ -51,6 +51,11 @@ class Sender(ABC):
         self.address = address
         self._timeout = timeout
 
+    @property
+    def works(self) -> bool:
+        """Whether the collector can be assumed to receive records, unless the last call has failed."""
+        return True
+
     async def open(self, tls: ClientTLS) -> None:
         """Connect to the collector. Raises CollectorError."""
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ from client.flowsenders.address import Address
 from client.flowsenders.sender import ClientTLS, Sender
 
 DATAGRAM = 1024  # the most bytes that upstream's aggregator reads from a datagram
+ICMP_SECONDS = 5.0  # until an error must have arrived; a failed neighbor lookup takes three seconds
 
 
 @dataclass(frozen=True)
@@ -38,11 +40,17 @@ class SocketSender(Sender, asyncio.Protocol, asyncio.DatagramProtocol):
         size = form.message_size or (DATAGRAM if self._udp else LONGEST)
         self._encoder = Encoder(domain, form.templates, size, form.message_size or LONGEST)
         self._refreshed = time.monotonic()
+        self._first_datagram = math.inf
         self._transport: Any = None
         self._error: Exception | None = None
         self._closed = asyncio.Event()
         self._writable = asyncio.Event()
         self._writable.set()
+
+    @property
+    def works(self) -> bool:
+        """Over UDP, only a later ICMP error shows that a datagram was not delivered."""
+        return not self._udp or time.monotonic() - self._first_datagram >= ICMP_SECONDS
 
     async def _open(self, tls: ClientTLS) -> None:
         loop = asyncio.get_running_loop()
@@ -66,6 +74,7 @@ class SocketSender(Sender, asyncio.Protocol, asyncio.DatagramProtocol):
                     self.dropped += 1
                 else:
                     self._transport.sendto(message)
+                    self._first_datagram = min(self._first_datagram, time.monotonic())
         else:
             self._transport.write(b"".join(messages))
         await self._writable.wait()

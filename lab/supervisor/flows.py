@@ -109,9 +109,6 @@ def _objects(facts: LabFacts, api_port: int) -> list[apply.Document]:
         bootstrap.direct_to(api_port, documents)
         return documents
     del service["spec"]["selector"]
-    if _protocol(facts) == "udp":
-        # Agents send datagrams to the ClusterIP if there is one, and a lab has no kube-proxy.
-        service["spec"]["clusterIP"] = "None"
     ports = [
         {"name": each["name"], "port": each["targetPort"], "protocol": each["protocol"]}
         for each in service["spec"]["ports"]

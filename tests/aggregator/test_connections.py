@@ -256,7 +256,7 @@ def waiting_datagrams(port: int) -> int:
 
 @asynccontextmanager
 async def forwarding_to(
-    port: int, certificates: Path = Path(), **keys: Any
+    port: int | str, certificates: Path = Path(), **keys: Any
 ) -> AsyncIterator[forwarding.CollectorSink]:
     section = FlowCollector(address=f"{HOST}:{port}", observation_domain_id=0, **keys)
     config = AggregatorConfig(
@@ -286,6 +286,19 @@ async def test_sink_reconnects_with_back_off_of_up_to_30_seconds_while_the_colle
             assert not collector.streams
             await sleep_until(retry + 0.01)
             assert len(collector.records()) == sink.sent == 1
+
+
+async def test_a_closed_udp_port_stays_a_problem_after_reconnecting(port: int) -> None:
+    async with forwarding_to(f"{port}:udp") as sink:
+
+        def problem() -> str:
+            sink.take([whole()])
+            return sink.problem
+
+        assert "refused" in await eventually(problem)
+        for _ in range(10):
+            await asyncio.sleep(0.05)
+            assert sink.problem
 
 
 async def test_the_newest_records_wait_for_a_collector(port: int, caplog: pytest.LogCaptureFixture) -> None:

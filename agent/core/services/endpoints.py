@@ -48,6 +48,10 @@ class EndpointSlices(Informer[Slice]):
             self._wanted = frozenset(services)
             self._wake.set()
 
+    def watches(self, service: str) -> bool:
+        """Return whether the slices of a Service are watched, or will be once the watch has synced."""
+        return self._everything or service in self._wanted
+
     def nodes(
         self, service: str, version: int, among: Collection[str] | None = None
     ) -> frozenset[str] | None:

@@ -30,8 +30,13 @@ class Destination:
         interval: float,
         losses: Losses,
         file: CheckpointFile | None = None,
+        has_moved: Callable[[Target, Sender], bool] = lambda *_: False,
     ) -> None:
-        """Create the sender for one collector. ``interval`` is the conntrack polling interval in seconds."""
+        """Create the sender for one collector. ``interval`` is the conntrack polling interval in seconds.
+
+        ``has_moved`` returns whether a sender must be replaced, because the collector has left its address.
+        """
+        self._has_moved = has_moved
         self.target = target
         self.backlog = Backlog(target.active, target.idle, target.protocols, losses)
         self.problem = ""
@@ -88,11 +93,12 @@ class Destination:
 
     async def _use(self, sender: Sender, outage: health.Outage) -> None:
         try:
-            while await self._wake.wait():
+            while await self._wake.wait() and not self._has_moved(self.target, sender):
                 await sender.check()  # before records are taken out of the backlog
                 self._wake.clear()
                 await self._send(sender)
-                outage.update(None)
+                if sender.works:
+                    outage.update(None)
         finally:
             await sender.close()
 
@@ -105,7 +111,7 @@ class Destination:
                 self._losses.count(Loss.SEND, len(batch))  # not resent, to avoid double counting
                 raise
             sent.inc(len(batch))
-            if batch and self.problem and self.target.protocol != "udp":
+            if batch and self.problem and sender.works:
                 logger.info("Resumed sending flow records to %s", self._name)
                 self.problem = ""
             if pace.due():

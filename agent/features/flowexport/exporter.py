@@ -203,7 +203,8 @@ class Exporter:
     async def _resume(self, name: str, target: targets.Target) -> Destination:
         """Create a destination that continues from the previous agent's checkpoint, if there is one."""
         file = CheckpointFile(self._agent.settings.run_dir, name)
-        destination = Destination(name, target, self._dialer.connect, self._section.poll, self._losses, file)
+        dialer, poll = self._dialer, self._section.poll
+        destination = Destination(name, target, dialer.connect, poll, self._losses, file, dialer.has_moved)
         destination.backlog.previous = await asyncio.to_thread(file.load)
         return destination
 

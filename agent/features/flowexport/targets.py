@@ -93,17 +93,25 @@ class Dialer:
 
     async def connect(self, target: Target) -> Sender:
         """Connect to a collector, looking up its address and certificates again. Raises CollectorError."""
-        host, port = self._resolve(target) if "/" in target.host else (target.host, target.port)
+        host, port = target.host, target.port
+        if "/" in host:
+            host, port = random.choice(self._addresses(target))
         secured = await self._tls(target) if target.protocol in ("tls", "grpc") else None
         return await flowsenders.connect(
             host, port, target.protocol, observation_domain=self._domain, tls=secured
         )
 
-    def _resolve(self, target: Target) -> tuple[str, int]:
-        """Resolve a Service to an IP and port. Prefer an endpoint, because the host needs kube-proxy or
-        proxyAll for ClusterIPs. For UDP prefer the ClusterIP, because a dead endpoint would go unnoticed.
+    def has_moved(self, target: Target, sender: Sender) -> bool:
+        """Return whether a Service no longer has the address of a UDP sender, which gets no error then."""
+        if target.protocol != "udp" or "/" not in target.host:
+            return False
+        return (sender.address.host, sender.address.port) not in self._addresses(target)
+
+    def _addresses(self, target: Target) -> list[tuple[str, int]]:
+        """Resolve a Service to its ready endpoints, because the host needs kube-proxy or proxyAll for
+        ClusterIPs. Raises CollectorError.
         """
-        service = self._services.services.objects.get(target.host)
+        service, slices = self._services.services.objects.get(target.host), self._services.endpoints
         if service is None:
             raise CollectorError(f"there is no Service {target.host}; create it, or correct the address")
         transport = "UDP" if target.protocol == "udp" else "TCP"
@@ -114,16 +122,16 @@ class Dialer:
             raise CollectorError(f"the Service {target.host} has no port {target.port}/{transport}")
         endpoints = [
             (str(endpoint.ip), port.port)
-            for part in self._services.endpoints.of(target.host)
+            for part in slices.of(target.host)
             for port in part.ports
             for endpoint in part.endpoints
             if port.name in names and endpoint.ready
         ]
-        if endpoints and (transport == "TCP" or not service.cluster_ips):
-            return random.choice(endpoints)
-        if not service.cluster_ips:
-            raise CollectorError(f"the Service {target.host} has neither a ClusterIP nor a ready endpoint")
-        return str(service.cluster_ips[0]), target.port
+        if endpoints:
+            return endpoints
+        if not service.cluster_ips or (transport == "UDP" and slices.watches(target.host)):
+            raise CollectorError(f"the Service {target.host} has no ready endpoint")
+        return [(str(service.cluster_ips[0]), target.port)]  # without AntreaProxy, kube-proxy runs
 
     async def _tls(self, target: Target) -> ClientTLS:
         config = target.tls

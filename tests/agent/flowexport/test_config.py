@@ -62,6 +62,12 @@ def test_a_missing_gate_is_named(tmp_path: Path, text: str) -> None:
     assert "needs the feature gate FlowExporter" in load(tmp_path, text).notes[-1]
 
 
+def test_udp_gets_a_warning(tmp_path: Path) -> None:
+    settings = load(tmp_path, GATE + "flowExporter: {enable: true, flowCollectorAddr: 'a:1:udp'}")
+    assert "lost without an error" in settings.notes[-1]
+    assert settings.config.flow_exporter.enable
+
+
 def test_the_observation_domain_is_fnv_1() -> None:
     assert observation_domain("foobar") == 0x31F0B262
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import functools
+import itertools
 import json
 import socket
 import ssl
@@ -18,10 +19,11 @@ import pytest
 from agent.core.services.watches import ServiceWatches
 from agent.features.flowexport import backlog
 from agent.features.flowexport.destination import Destination
-from agent.features.flowexport.targets import Dialer, read_destination
+from agent.features.flowexport.targets import Dialer, Target, read_destination
 from apis.flow import protobuf
 from apis.flow.ipfix.decoder import Decoder
 from client import kubeconfig
+from client.flowsenders import CollectorError
 from client.rest import RestClient
 from lab.api.pki import ClusterKeys
 from runtime import health
@@ -83,7 +85,7 @@ async def exporting(
     async with RestClient(await kubeconfig.load(str(api.state / "kubeconfig"))) as kube:
         dialer = Dialer(kube, ServiceWatches(kube, all_endpoints=True), "node-1")
         target = read_destination(json.dumps({"spec": spec}).encode())
-        destination = Destination("tests", target, dialer.connect, 0.01, parts.losses)
+        destination = Destination("tests", target, dialer.connect, 0.01, parts.losses, None, dialer.has_moved)
         parts.tracker.backlogs = [destination.backlog]
         parts.open(1)
         supervisor.start("polls", poll)
@@ -123,6 +125,57 @@ async def test_udp(api: LabApi) -> None:
             decoder = Decoder()
             _, (flow,) = [decoder.decode(await asyncio.to_thread(sock.recv, 2000)) for _ in range(2)]
     assert flow.source_pod_namespace == "shop"
+
+
+async def test_udp_to_a_closed_port_is_a_warning_without_a_break(
+    api: LabApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health, "Outage", functools.partial(health.Outage, 1))
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:  # connected, so it refuses other senders
+        sock.bind(("127.0.0.1", 0))
+        sock.connect(sock.getsockname())
+        async with exporting(api, sock.getsockname()[1], "udp") as (parts, _):
+            numbers = itertools.count(2)
+
+            def lasting() -> list[health.Finding]:
+                parts.open(next(numbers))
+                return health.findings()
+
+            [finding] = await eventually(lasting, interval=0.3)
+    assert "refused" in finding.cause
+
+
+async def test_udp_follows_the_ready_endpoints_of_a_service(api: LabApi) -> None:
+    port = {"name": "ipfix", "port": 4739, "protocol": "UDP"}
+    api.create(f"{CORE}/services", {"metadata": {"name": "udp"}, "spec": {"ports": [port]}})
+    async with RestClient(await kubeconfig.load(str(api.state / "kubeconfig"))) as kube:
+        services, supervisor = ServiceWatches(kube, all_endpoints=True), Supervisor()
+        dialer = Dialer(kube, services, "node-1")
+        target = Target("default/udp", 4739, "udp", 1, 1)
+        supervisor.start("services", services.service_watch.run)
+        try:
+            await services.services.wait_synced()
+            with pytest.raises(CollectorError, match="default/udp has no ready endpoint"):
+                await dialer.connect(target)
+        finally:
+            await supervisor.close()
+
+    def move(address: str, ready: bool = True) -> None:
+        """The API rejects loopback addresses, so the slice goes directly into the cache."""
+        metadata = {"name": "udp", "namespace": "default", "labels": {"kubernetes.io/service-name": "udp"}}
+        endpoints = [{"addresses": [address], "conditions": {"ready": ready}}]
+        found = {"metadata": metadata, "addressType": "IPv4", "ports": [port], "endpoints": endpoints}
+        services.endpoints.update(json.dumps(found).encode())
+
+    move("127.0.0.2")
+    sender = await dialer.connect(target)
+    await sender.close()
+    assert (sender.address.host, dialer.has_moved(target, sender)) == ("127.0.0.2", False)
+    move("127.0.0.3")
+    assert dialer.has_moved(target, sender)
+    move("127.0.0.2", ready=False)
+    with pytest.raises(CollectorError, match="no ready endpoint"):
+        dialer.has_moved(target, sender)
 
 
 async def test_grpc_with_a_client_certificate(api: LabApi, keys: ClusterKeys) -> None:
