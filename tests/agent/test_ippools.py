@@ -404,3 +404,37 @@ async def test_full_pool_is_a_failure_until_its_users_have_another(cluster: Clus
         await eventually(findings, equals=[])
     finally:
         await stop(task)
+
+
+@pytest.mark.daemons
+async def test_full_pool_names_the_stateful_set_that_keeps_reservations_of_an_old_release(
+    cluster: Cluster,
+) -> None:
+    def causes() -> list[str]:
+        return [each.cause for each in health.findings() if "IPPool old " in each.cause]
+
+    workload = stateful_set("shrunk", 1, {POOLS: "old"})
+    await cluster.plane.create(ip_pool("old", "10.9.3.2", 3, "10.9.3.1/24"), workload)
+    entries = [
+        {
+            "ipAddress": f"10.9.3.{2 + index}",
+            "phase": "Reserved",
+            "owner": {"statefulSet": {"namespace": "default", "name": "shrunk", "index": index}},
+        }
+        for index in range(3)
+    ]
+    await cluster.controller.patch(
+        IP_POOLS.path("old", subresource="status"), {"status": {"ipAddresses": entries}}
+    )
+    replica = StatefulSetOwner("default", "shrunk", 0)
+    await PoolAllocator(cluster.agent, "a").allocate("old", owner("running"), replica=replica)
+    task = asyncio.create_task(cluster.run_controller(grace=3600))
+    try:
+        [cause] = await eventually(causes, "the pool has a finding")
+        assert cause.endswith("removed replicas of these StatefulSets: default/shrunk.")
+        await cluster.plane.kube.delete(STATEFUL_SETS.path("shrunk", "default"))
+        await cluster.wait_holders("old", {"10.9.3.2": "running"})
+        await cluster.plane.create(workload)
+        await eventually(causes, equals=[])
+    finally:
+        await stop(task)
