@@ -19,6 +19,7 @@ from controller.features.networkpolicy.feature import NetworkPolicy
 from controller.features.nodeconfig.feature import AntreaNodeConfig
 from controller.features.nodeidentity.feature import NodeIdentity
 from controller.features.nodeipam.feature import NodeIPAM
+from controller.features.overlaps.feature import Overlaps
 from controller.features.packetcapture.feature import PacketCapture
 from controller.features.reachability.feature import Reachability
 from controller.features.startuptaint.feature import StartupTaint
@@ -44,6 +45,7 @@ FEATURES: Final[tuple[type[Feature], ...]] = (
     NetworkPolicyStats,
     SupportBundleCollection,
     ExternalNodes,
+    Overlaps,
     ExternalIPs,
     Egress,
     Traceflow,

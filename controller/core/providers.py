@@ -6,7 +6,12 @@ The providing feature inherits from the interface. A later feature gets it with
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+
+from apis.ippools import PoolRange
+from apiserver.admission import Handler
 from controller.core.admission.limits import PolicyLimits
+from controller.core.informers.tables import Table, Value
 from controller.core.status.realization import Realization
 
 
@@ -15,3 +20,13 @@ class PolicyProvider:
 
     realization: Realization
     limits: PolicyLimits
+
+
+class OverlapChecker:
+    """Compares pools with the cluster's other address ranges. Its feature is always enabled."""
+
+    def check_pools(
+        self, pools: Table[Value], ranges_of: Callable[[Value], Iterable[PoolRange]], handler: Handler
+    ) -> Handler:
+        """Include a kind of pool in the comparisons, and add warnings to its admission handler."""
+        raise NotImplementedError

@@ -34,6 +34,8 @@ rules:
   - {apiGroups: [crd.antrea.io], resources: [egresses], verbs: [patch]}
   - {apiGroups: [crd.antrea.io], resources: [egresses/status, externalippools/status], verbs: [patch]}
   - {apiGroups: [""], resources: [services/status], verbs: [patch]}
+  # Warn about pools that overlap a Service range.
+  - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [list]}
   # Reserve IPPool addresses for StatefulSets, release leaked ones and report usage.
   - {apiGroups: [crd.antrea.io], resources: [ippools], verbs: [list, watch]}
   - {apiGroups: [crd.antrea.io], resources: [ippools/status], verbs: [patch]}

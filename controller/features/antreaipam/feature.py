@@ -8,6 +8,7 @@ from apiserver.admission import Handler
 from client.leaderelection.leader_tasks import Work
 from controller.core.feature import Feature
 from controller.core.informers.watches import Watches
+from controller.core.providers import OverlapChecker
 from controller.features.antreaipam.conversion import ip_pool
 
 
@@ -24,7 +25,10 @@ class AntreaIPAM(Feature):
     def admit(self, path: str) -> Handler:
         from controller.features.antreaipam.admission import IPPoolRules
 
-        return IPPoolRules(self.controller.kube, self._caches.pools)
+        pools, overlaps = self._caches.pools, self.controller.find(OverlapChecker)
+        assert overlaps is not None
+        rules = IPPoolRules(self.controller.kube, pools)
+        return overlaps.check_pools(pools, lambda pool: pool.spec.ranges(), rules)
 
     def leader_tasks(self) -> Mapping[str, Work]:
         from controller.features.antreaipam.reconciler import PoolReconciler

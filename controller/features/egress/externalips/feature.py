@@ -9,6 +9,7 @@ from client.leaderelection.leader_tasks import Work
 from controller.core.context import Controller
 from controller.core.feature import Feature
 from controller.core.informers.watches import Watches
+from controller.core.providers import OverlapChecker
 from controller.features.egress.externalips.admission import ExternalIPPoolRules
 from controller.features.egress.externalips.assignment import Assignment, Tables
 from controller.features.egress.externalips.conversion import external_ip_pool
@@ -37,7 +38,9 @@ class ExternalIPs(Feature):
         _POOL_METRICS.usage = self.tables.pools.usage
 
     def admit(self, path: str) -> Handler:
-        return ExternalIPPoolRules(self.tables.pools, self.now)
+        pools, overlaps = self.tables.pools, self.controller.find(OverlapChecker)
+        assert overlaps is not None
+        return overlaps.check_pools(pools, lambda pool: pool.ranges, ExternalIPPoolRules(pools, self.now))
 
     def start(self, supervisor: Supervisor) -> None:
         supervisor.start("gossip-key", self._gossip_key.follow)

@@ -1,0 +1,1 @@
+"""Report address ranges that overlap: pools, Pod CIDRs, Service ranges and the addresses of Nodes."""
