@@ -54,7 +54,7 @@ def settings(
         raise CommandError("--exclude is empty: name a path, or KIND/NAMESPACE/NAME")
     patterns = tuple(map(os.path.normpath, exclude))
     return Settings(
-        patterns, variables, _ranges("--pod-cidr", pod_cidr), _ranges("--service-cidr", service_cidr)
+        patterns, variables, _ranges("--pod-cidr", pod_cidr), _ranges("--service-cidr", service_cidr), set()
     )
 
 

@@ -183,7 +183,12 @@ class Deployer:
         )
         variables = variables._replace(values={**variables.values, **given})
         result.manifests = [
-            (Source(source, source.locate, subfolder or source.subfolder, deployer), variables.apply(each))
+            (
+                Source(
+                    source, source.locate, subfolder or source.subfolder, deployer, variables.secrets_in(each)
+                ),
+                variables.apply(each),
+            )
             for source, each in result.manifests
         ]
         result.unknowns += output.unknowns

@@ -185,17 +185,19 @@ def _local_path(deployment: Deployment, target: Reference, path: str) -> Path | 
 
 def _variables(deployment: Deployment, targets: list[Reference]) -> Variables:
     values: dict[str, str] = {}
-    missing = []
+    missing, secrets = [], set[str]()
     for target in targets:
         if found := deployment.find(target):
-            values |= {name: each.replace("\n", "") for name, each in deployers.data(found).items()}
+            data = deployers.data(found)
+            values |= {name: each.replace("\n", "") for name, each in data.items()}
+            secrets.update(data if found["kind"] == "Secret" else ())
         else:
             missing.append(deployment.candidates(target))
     inline = mapping(deployment.spec, "postBuild", "substitute")
     values |= {str(name): deployers.as_text(each) for name, each in inline.items()}
     if candidates := [each for found in missing for each in found]:
-        return Variables(values, deployers.digest_of(candidates))
-    return Variables(values, None if values and not missing else "")
+        return Variables(values, deployers.digest_of(candidates), frozenset(secrets))
+    return Variables(values, None if values and not missing else "", frozenset(secrets))
 
 
 def _build(checkout: Checkout, folder: Path, edits: Document, ignored: str) -> Output:

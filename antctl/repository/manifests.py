@@ -98,7 +98,7 @@ def entries(
         try:
             entry = _entry(source, document, namespace)
         except InputError as error:
-            problems.append(invalid(document, error))
+            problems.append(invalid(document, error, source))
             continue
         if entry is None:
             skipped[str(document["kind"])] += 1

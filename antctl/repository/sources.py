@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+import json
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from types import MappingProxyType
 
 from runtime import manifestfiles, userfiles
 from runtime.locations import FieldPath, Location, Locator
 from runtime.manifestfiles import Document
+
+_SHORTEST_SECRET = 4  # characters; a shorter value would also match line numbers and parts of words
 
 
 class Source(str):
@@ -15,19 +19,37 @@ class Source(str):
 
     ``subfolder`` names the kustomization, chart or entry point below the folder that the user named. Objects
     with different values may be alternatives. ``deployer`` is the Flux or Argo CD object that deploys it.
+    ``secrets`` are the variables from Secrets that the object uses.
     """
 
-    __slots__ = ("deployer", "locate", "subfolder")
+    __slots__ = ("deployer", "locate", "secrets", "subfolder")
     locate: Callable[[FieldPath], Location]
     subfolder: str
     deployer: str
+    secrets: Mapping[str, str]
 
     def __new__(
-        cls, name: str, locate: Callable[[FieldPath], Location], subfolder: str = "", deployer: str = ""
+        cls,
+        name: str,
+        locate: Callable[[FieldPath], Location],
+        subfolder: str = "",
+        deployer: str = "",
+        secrets: Mapping[str, str] = MappingProxyType({}),
     ) -> Source:
         source = super().__new__(cls, name)
         source.locate, source.subfolder, source.deployer = locate, subfolder, deployer
+        source.secrets = secrets
         return source
+
+
+def redacted(source: str, message: str) -> str:
+    """Replace the values of Secrets in a message about an object with the names of their variables."""
+    secrets = source.secrets if isinstance(source, Source) else {}
+    for name, value in sorted(secrets.items(), key=lambda each: -len(each[1])):
+        if len(value) >= _SHORTEST_SECRET:
+            for spelling in (value, repr(value)[1:-1], json.dumps(value)[1:-1]):
+                message = message.replace(spelling, f"${{{name}}}")
+    return message
 
 
 def place(source: str, path: FieldPath = ()) -> str:

@@ -19,7 +19,7 @@ from antctl.repository.manifests import Entry, Identity
 from antctl.repository.reader import read
 from antctl.repository.services import routing_of
 from antctl.repository.settings import DEFAULTS, Settings
-from antctl.repository.sources import Source
+from antctl.repository.sources import Source, redacted
 from antctl.repository.unknowns import InputError, Unknown, invalid, refuse_invalid, subject_of
 from antctl.repository.workloads import TEMPLATES, PodIndex, controller_of, template_metadata
 from antctl.repository.workloads import read as read_workload
@@ -194,9 +194,10 @@ class State:
                 continue
             error = manifests.admission_error(admission, entry, self.document(identity), self.objects[key])
             if error and key not in self.drafts and key not in self.inherited:
-                self.notes.append(error)
+                self.notes.append(redacted(entry.source, error))
             elif error and subject_of(entry.document) not in reported:
-                self.unknowns.append(invalid(entry.document, error)._replace(invalid=key in self.drafts))
+                unknown = invalid(entry.document, error, entry.source)
+                self.unknowns.append(unknown._replace(invalid=key in self.drafts))
         refuse_invalid(self.unknowns)
 
     def snapshot(self) -> Snapshot:
@@ -207,13 +208,19 @@ class State:
                 if key in self.sources:
                     where = self.location(key, field_path(error.field)) or self.sources[key]
                     text = f"{where}: {error.summary}: correct it, or leave it out"
-                    self.unknowns.append(Unknown(self.subject(key), text, invalid=True))
+                    self.unknowns.append(
+                        Unknown(self.subject(key), redacted(self.sources[key], text), invalid=True)
+                    )
                 else:
                     self.notes.append(str(error))
         if self.validating:
             self.validate()
         refuse_invalid(self.unknowns)
-        self.notes = list(dict.fromkeys(self.notes + found.warnings))
+        warnings = found.warnings
+        for source in (each.source for each in self.entries.values()) if warnings else ():
+            if isinstance(source, Source) and source.secrets:
+                warnings = [redacted(source, each) for each in warnings]
+        self.notes = list(dict.fromkeys(self.notes + warnings))
         return found
 
     @staticmethod
@@ -234,6 +241,7 @@ def load(session: Session, paths: Sequence[str], namespace: str = "", settings: 
     if paths:
         state = of_manifests(paths, namespace or default_namespace(session, offline=True), settings)
         state.validating = True
+        state.notes += settings.unmatched()
     else:
         state = of_cluster(session)
         state.settings = settings
@@ -301,7 +309,7 @@ def of_manifests(paths: Sequence[str], namespace: str, settings: Settings) -> St
                 if not exported or not running.owned_by(workload):
                     state.set_replicas(entry, workload.pods())
         except InputError as error:
-            state.unknowns.append(invalid(entry.document, error))
+            state.unknowns.append(invalid(entry.document, error, entry.source))
             continue
         state.entries[entry.identity] = entry
         state.applied[entry.identity] = merge.last_applied(stored) if exported else entry.document, stored

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from antctl.errors import CommandError
 from antctl.output.text import inline
-from antctl.repository.sources import place
+from antctl.repository.sources import place, redacted
 from computation.reachability.members import ADDRESSES, Member
 from runtime.manifestfiles import Document
 from runtime.text import abbreviate
@@ -100,11 +100,13 @@ class InputError(CommandError):
     """One object is invalid. The others can still be read."""
 
 
-def invalid(document: Document, error: object) -> Unknown:
-    """Return the unknown for an object with an error."""
+def invalid(document: Document, error: object, source: str = "") -> Unknown:
+    """Return the unknown for an object with an error, without the values of the source's Secrets."""
     names = sorted(set(VARIABLE.findall(repr(essence(document)) + subject_of(document))))
     hint = f"; to give a value to {abbreviate(names)}, use --var NAME=VALUE" if names else ""
-    return Unknown(subject_of(document), f"{error}{hint}", inputs=(document,), invalid=True)
+    return Unknown(
+        subject_of(document), redacted(source, str(error)) + hint, inputs=(document,), invalid=True
+    )
 
 
 def _may_be_in(member: Member, namespace: str) -> bool:

@@ -27,6 +27,12 @@ class Variables(NamedTuple):
 
     values: Mapping[str, str]
     missing: str | None = ""
+    from_secrets: frozenset[str] = frozenset()  # the names whose values come from a Secret
+
+    def secrets_in(self, document: Document) -> dict[str, str]:
+        """Return the variables from Secrets that an object mentions."""
+        names = re.findall(r"\$\{(\w+)", repr(document)) if self.from_secrets else ()
+        return {name: self.values[name] for name in self.from_secrets.intersection(names)}
 
     def apply(self, document: Document) -> Document:
         """Return an object with the values. A variable whose value is not known stays in the text."""

@@ -59,7 +59,7 @@ def apply(state: State, entries: Sequence[Entry], *, replacing: bool, dry_run: b
             try:
                 _apply(state, entry, running, replacing, dry_run)
             except InputError as error:
-                state.unknowns.append(invalid(entry.document, error))
+                state.unknowns.append(invalid(entry.document, error, entry.source))
 
 
 def _apply(state: State, entry: Entry, running: workloads.PodIndex, replacing: bool, dry_run: bool) -> None:

@@ -115,12 +115,13 @@ def evaluate(session: Session, request: Request, settings: Settings = DEFAULTS) 
         edited = abbreviate(sorted(map(State.subject, doubts.edited(now, then))), 3)
         cause = "input that is not understood" if changing else edited or "rules"
         advice = "\nName a further path in both --from and -f." * request.pruning
+        advice += "".join(f"\nNote: {each}." for each in settings.unmatched())
         raise CommandError(
             f"cannot tell whether the change to {cause} opens or closes anything:\n{listing(reasons)}{advice}"
         )
     if not request.origin:
         usage.mark(session, found, now, then)
-    notes += now.notes + then.notes + [each.message for each in found.findings]
+    notes += settings.unmatched() + now.notes + then.notes + [each.message for each in found.findings]
     notes += doubts.unaffected([*incoming, *then.unknowns], unknowns)
     added = {id(each) for each in incoming if each.hides is Hides.ANYTHING}
     return Outcome(found, list(dict.fromkeys(notes)), unknowns, added.isdisjoint(map(id, changing)))

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
 from computation.reachability import words
 from computation.reachability.building import NO_HINTS, Hints, Options, build
-from computation.reachability.comparing import MAY_OPEN, OPENS
-from computation.reachability.members import ENTITY, POD, SERVICE, in_words
+from computation.reachability.members import ENTITY, POD, SERVICE
 from computation.reachability.model import Model
-from computation.reachability.peers import PeerSelector
+from computation.reachability.rules import Rule
 from computation.reachability.selectors import enforced_policies, uses_of
 from computation.reachability.sets import TooComplex
 from computation.reachability.snapshot import ObjectKey, Snapshot
@@ -24,12 +23,11 @@ from computation.whatif.services import Rerouted, rerouting
 
 __all__ = ["OUTSIDE", "Change", "Describe", "Report", "report"]
 
-MAX_FUTURE_SELECTORS: Final = 100  # changed ones; the check for future Pods gives only a note
+MAX_FUTURE_SELECTORS: Final = 100  # changed ones
 
 _HIDDEN_CONDITION: Final = "a further condition of a rule holds"
-_UNCHECKED: Final = (
-    "the rules change, which can matter to future Pods that have other labels than the known ones"
-)
+_FUTURE_PODS: Final = "only future Pods are affected: those with other labels than the known ones"
+_UNCHECKED: Final = "too many selectors change to compare them for Pods with other labels than the known ones"
 _REMOTE_PODS: Final = (
     "rules for Pods of other clusters change, and Pods that match several of their selectors are not compared"
 )
@@ -66,7 +64,16 @@ def report(
         # hold for all of them.
         models = build(snapshots, Options(any_labels=True, ipv6=True, namespace=namespace), hints)
         changes = [*_changes(snapshots, models, describe, namespace), *rerouting(snapshots, models, services)]
-        remarks += () if changes else _caveats(snapshots, models, namespace)
+        if not changes:
+            old, new = (set(each.state.all_rules()) for each in models)
+            if any(rule.identities for rule in old ^ new):
+                remarks.append(Finding(OUT_OF_SCOPE, "", namespace, _REMOTE_PODS))
+            try:
+                changes = _for_future_pods(snapshots, old ^ new, describe, namespace, hints)
+            except TooComplex:
+                remarks.append(Finding(OUT_OF_SCOPE, "", namespace, _UNCHECKED))
+            if changes:
+                remarks.append(Finding(NOTE, "", namespace, _FUTURE_PODS))
     return Report(changes, len(before.pods.keys() | after.pods.keys()), remarks)
 
 
@@ -88,35 +95,25 @@ def _changes(
     return [*unique.values(), *with_outside(snapshots, models, inside, describe)]
 
 
-def _caveats(snapshots: Sequence[Snapshot], models: Sequence[Model], namespace: str) -> Iterator[Finding]:
-    """Yield what an empty difference does not cover."""
-    old, new = (set(each.state.all_rules()) for each in models)
-    if any(rule.identities for rule in old ^ new):
-        yield Finding(OUT_OF_SCOPE, "", namespace, _REMOTE_PODS)
-    groups = {name for rule in old ^ new for name in (*rule.targets, *rule.groups)}
+def _for_future_pods(
+    snapshots: Sequence[Snapshot], rules: set[Rule], describe: Describe, namespace: str, hints: Hints
+) -> list[Change]:
+    """Compare with stand-ins for the changed selectors, although known Pods match them. Raises TooComplex.
+
+    ``rules`` are those that only one of the snapshots has.
+    """
+    groups = {name for rule in rules for name in (*rule.targets, *rule.groups)}
     old_uses, new_uses = (
         {use[:2] for policy in enforced_policies(each.graph) for use in uses_of(each.graph, policy)}
         for each in snapshots
     )
     changed = old_uses ^ new_uses | {use for use in new_uses if use[1] in groups}
     selectors = list({selector for selector, _ in changed if selector.kind != SERVICE})
-    if selectors and (text := _UNCHECKED if namespace else _for_future_pods(snapshots, selectors)):
-        yield Finding(NOTE, "", namespace, text)
-
-
-def _for_future_pods(snapshots: Sequence[Snapshot], selectors: Sequence[PeerSelector]) -> str:
-    """Describe one change that more Pods with the selectors' labels would see, if there is any."""
     if len(selectors) > MAX_FUTURE_SELECTORS:
-        return _UNCHECKED
-    try:
-        for any_labels in (False, True):
-            models = build(snapshots, Options(selectors, any_labels, unknown_namespaces=True))
-            for each in _changes(snapshots, models, words.reason, ""):
-                verb = "opens" if each.change in (OPENS, MAY_OPEN) else "closes"
-                condition = each.condition and f" if {each.condition}"
-                ends = (in_words(names[0], one=True) for names in (each.sources, each.destinations))
-                example = " → ".join(ends) + condition
-                return f"for future Pods, the change {verb} connections such as {example}"
-    except TooComplex:
-        return _UNCHECKED
-    return ""
+        raise TooComplex(_UNCHECKED)
+    for any_labels in (False, True) if selectors else ():
+        options = Options(selectors, any_labels, namespace=namespace, unknown_namespaces=True)
+        models = build(snapshots, options, hints)
+        if changes := _changes(snapshots, models, describe, namespace):
+            return changes
+    return []

@@ -24,6 +24,7 @@ from tests.support.gitops import (
 )
 from tests.support.repositories import document, policy, scan, subjects, write
 from tests.support.waiting import wait_until
+from tests.support.whatif import antrea_policy
 
 programs = gitops.programs
 pytestmark = [pytest.mark.kubernetes, pytest.mark.usefixtures("programs")]
@@ -132,3 +133,34 @@ def test_a_root_path_may_be_this_repository_if_no_remote_tells() -> None:
     for folder, text in (("old", PORT), ("new", policy("p"))):
         write(folder, {"c/ks.yaml": git_source(name="repo") + deployer, "p.yaml": text})
     assert main.run(["antctl", "what-if", "--prune", "--from", "old/c", "-f", "new/c"]) == 1
+
+
+@pytest.mark.parametrize("command", ["lint --from repo", "what-if --from pods.yaml -f repo"])
+@pytest.mark.parametrize("value", ["hunter2", "it is a 'password'"])
+def test_an_invalid_field_does_not_quote_a_value_from_a_secret(
+    command: str, value: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write("repo", with_secret_cidr(value, policy("p", "ingress: [{from: [{ipBlock: {cidr: '${NET}'}}]}]")))
+    write(".", {"pods.yaml": PORT})
+    assert main.run(["antctl", *command.split()]) == 1
+    error = capsys.readouterr().err
+    assert "invalid ipBlock" in error
+    assert ("${NET}" in error, value[:7] in error) == (True, False)
+
+
+def test_notes_about_an_unchanged_policy_do_not_quote_a_value_from_a_secret(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    invalid = antrea_policy("p", "ingress: [{action: Drop, from: [{ipBlock: {cidr: '${NET}'}}]}]")
+    write("repo", with_secret_cidr("hunter2", invalid))
+    main.run(["antctl", "what-if", "--from", "repo", "-f", "repo", "--prune"])
+    output = "".join(capsys.readouterr())
+    assert ("${NET}" in output, "hunter2" in output) == (True, False)
+
+
+def with_secret_cidr(value: str, manifest: str) -> dict[str, str]:
+    return {
+        "c/ks.yaml": flux("a", "app", "postBuild: {substituteFrom: [{kind: Secret, name: s}]}"),
+        "c/s.yaml": document("v1", "Secret", "s, namespace: flux-system", f'stringData: {{NET: "{value}"}}'),
+        "app/a.yaml": manifest,
+    }

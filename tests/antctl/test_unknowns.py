@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from pathlib import Path
 
@@ -110,8 +111,39 @@ def test_an_operator_has_pods_in_its_own_namespace(antctl):
     code, out, _ = antctl(f"{DIFF} -o json", old=state(inside, "shop"), new=state("", "shop"))
     assert (code, connections(out, "OtherPeers")) == (2, {"Closes web {} any port"})
     assert json.loads(out)["unknowns"][0]["subject"] == "Cluster/shop/pg"
-    assert antctl(DIFF, old=state(inside, "office"), new=state("", "office"))[0] == 0
-    assert antctl(f"{DIFF} --exclude Cluster/shop", old=state(inside, "shop"), new=state("", "shop"))[0] == 0
+    for flags, home in (("", "office"), ("--exclude Cluster/shop", "shop")):
+        found = json.loads(antctl(f"{DIFF} {flags} -o json", old=state(inside, home), new=state("", home))[1])
+        assert not found.get("unknowns")
+        assert any(each.startswith("only future Pods are affected") for each in found["notes"])
+
+
+def test_a_selector_that_differs_only_for_future_pods_is_a_change(antctl):
+    named = ONLY_WEB.replace(
+        WEB, "podSelector: {matchExpressions: [{key: app, operator: In, values: [web, db]}]}"
+    )
+    files = {"old": APPS + named, "new": APPS + ONLY_WEB.replace(WEB, "podSelector: {}")}
+    code, out, _ = antctl(f"{DIFF} -o json", **files)
+    assert (code, connections(out, "OtherPeers")) == (
+        2,
+        {"Opens {} db any port", "Opens {} {app=db} any port"},
+    )
+    assert antctl(f"{DIFF} --pods-only", **files)[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("command", "expect"),
+    [
+        (DIFF, ""),
+        ("what-if --from new -f old --prune --exclude Cluster", ""),
+        ("lint --from new", ""),
+        ("verify --from new", "from: shop/web, to: shop/db, verdict: allow"),
+        ("explain --from new shop/web shop/db:80", ""),
+    ],
+)
+def test_a_pattern_that_excludes_nothing_is_reported(antctl, command, expect):
+    new = {"apps.yaml": APPS, "pg.yaml": CLUSTER, "junk/a.yaml": "kind: NetworkPolicy\n{{ broken"}
+    _, out, err = antctl(f"{command} --exclude junk --exclude jnuk", expect, old=APPS, new=new)
+    assert re.findall(r"--exclude (\S+) matches no", " ".join((out + err).split())) == ["jnuk"]
 
 
 def test_all_input_errors_are_reported_in_one_run(antctl):

@@ -6,6 +6,7 @@ import pytest
 
 from antctl.whatif import printing
 from computation.reachability.snapshot import Snapshot
+from computation.whatif import local
 from computation.whatif.listing import SUMMARY
 from computation.whatif.report import report
 from runtime.manifestfiles import parse
@@ -138,10 +139,30 @@ def test_another_way_to_write_the_same_set_is_no_change(before, after):
     assert (found.changes, found.findings) == ([], [])
 
 
-def test_a_change_that_only_future_pods_see_is_a_note():
+NARROWED = "podSelector: {matchLabels: {app: web}, matchExpressions: [{key: x, operator: DoesNotExist}]}"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (among("web, db"), "podSelector: {}", "opens: other Pods of Namespace shop → shop/db"),
+        (WEB, NARROWED, "may close: Pods with app=web in Namespace shop → shop/db"),
+    ],
+)
+def test_a_change_that_only_future_pods_see_is_listed(before, after, expected):
+    assert expected in table(admitting(before), admitting(after))
+    stored, draft = (decoded(parse(each, "")) for each in (PODS + admitting(before), admitting(after)))
+    found = local.review(
+        "shop", [*decoded(parse(manifest("v1", "Namespace", "shop", "", ""), "")), *stored], draft, ()
+    )
+    assert {each.scope for each in found.changes} == {"OtherPeers"}
+    assert [each.message.partition(":")[0] for each in found.findings] == ["only future Pods are affected"]
+
+
+def test_too_many_selectors_for_future_pods_give_no_all_clear(monkeypatch):
+    monkeypatch.setattr("computation.whatif.report.MAX_FUTURE_SELECTORS", 1)
     found = compared(admitting(among("web, db")), admitting("podSelector: {}"))
-    note = "for future Pods, the change opens connections such as another Pod of Namespace shop → shop/db"
-    assert (found.changes, [each.message for each in found.findings]) == ([], [note])
+    assert (found.changes, [each.type for each in found.findings]) == ([], ["NotCompared"])
 
 
 def test_many_conditions_on_unknown_addresses_are_summarized():
