@@ -30,7 +30,7 @@ from agent.container.overlaps import find_overlaps
 from agent.core.cni.runtimecheck import configurations
 from agent.core.nodes import requirements
 from agent.host import containerruntime
-from agent.host.files import CONFIGURATIONS
+from agent.host.files import CONFIGURATIONS, resolve_in_root
 from agent.host.ports import is_in_use
 from agent.host.transport import MissingPrerequisite, find_transport
 from apis import networkplugins
@@ -66,10 +66,20 @@ def services_work() -> bool:
     return True
 
 
+def is_same_directory(host: Path, first: str, second: str) -> bool:
+    """Return whether two of the host's paths lead to one directory, through links or mounts."""
+    try:
+        return resolve_in_root(host, first).samefile(resolve_in_root(host, second))
+    except OSError:
+        return False
+
+
 def _inspect_cni(host: Path, conf_dir: str, report: dict[str, Any]) -> None:
     try:
         if runtime := containerruntime.find(host / "proc", host):
             directories = runtime.cni_directories()
+            if conf_dir != directories.conf_dir and is_same_directory(host, conf_dir, directories.conf_dir):
+                report["confDirIsLinked"] = True
             conf_dir = directories.conf_dir
             report |= {"binDirs": directories.bin_dirs, "confDir": conf_dir}
         else:

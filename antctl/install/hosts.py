@@ -90,14 +90,30 @@ class Hosts(msgspec.Struct, rename="camel", omit_defaults=True):
             searched = {_unversioned(path) for path in report.get("binDirs") or ()}
             if self.bin_dirs_are_set and searched and searched.isdisjoint(self.bin_dirs):
                 nodes["--cni-bin-dir", min(searched)].append(node)
-            conf_dir = _unversioned(report.get("confDir", self.conf_dir))
-            if self.conf_dir_is_set and conf_dir != self.conf_dir:
+            if conf_dir := self._other_conf_dir(report):
                 nodes["--cni-conf-dir", conf_dir].append(node)
         for (flag, path), names in nodes.items():
             yield (
                 f"the container runtime of {abbreviate(names)} uses {path[:100]!r}, which {flag} omits. "
                 f"Unless the directories are linked, run the command again with {flag} {AUTO}."
             )
+
+    def require_conf_dir(self, reports: Mapping[str, Object]) -> None:
+        """Reject a --cni-conf-dir that a Node's runtime does not read."""
+        others = {node: path for node in sorted(reports) if (path := self._other_conf_dir(reports[node]))}
+        if others:
+            path = next(iter(others.values()))
+            nodes = abbreviate([node for node, each in others.items() if each == path])
+            raise CommandError(
+                f"--cni-conf-dir is {self.conf_dir}, but the container runtime of {nodes} reads "
+                f"{path[:100]!r}. Nothing was changed. Link the directories, or use --cni-conf-dir {AUTO}."
+            )
+
+    def _other_conf_dir(self, report: Object) -> str:
+        """Return the directory that a Node's runtime reads, if it is not that of the flag."""
+        path = _unversioned(report.get("confDir", self.conf_dir))
+        is_wrong = self.conf_dir_is_set and path != self.conf_dir and not report.get("confDirIsLinked")
+        return path if is_wrong else ""
 
     def _detect_bin_dirs(self, reports: Mapping[str, Object]) -> None:
         found, unknown = list(self.bin_dirs), []

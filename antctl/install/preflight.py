@@ -51,6 +51,7 @@ class _Report(_EarlierReport, total=False):
     version: str
     binDirs: list[str]
     confDir: str
+    confDirIsLinked: bool  # whether it is another path of the directory that antctl has named
     missing: list[str]
     unchecked: list[str]
     overlaps: list[str]

@@ -12,8 +12,10 @@ from antctl.errors import CommandError
 from antctl.health import components
 from antctl.install import addresses, connectivity, existing, installer
 from antctl.install.existing import Existing
+from antctl.install.hosts import Hosts
 from antctl.install.installer import Options, Prepared
 from antctl.install.plan import apply as apply_objects
+from antctl.install.preflight import Reports
 from antctl.install.settings import Settings
 from antctl.kube import manifests
 from antctl.kube.client import (
@@ -75,6 +77,12 @@ class Method(ABC):
 
     def planned_settings(self) -> Settings:
         return installer.settings_for(self.options, self.installed())
+
+    def check_conf_dir(self, reports: Reports) -> None:
+        """Agents would write to a wrong directory, and a rollback would leave their file in the right one."""
+        hosts = Hosts()
+        hosts.override((), self.options.cni_conf_dir)
+        hosts.require_conf_dir(reports)
 
     def order(self, nodes: Sequence[str]) -> list[str]:
         """Sort Nodes for moving. Those with taints, such as the control plane's, come last."""

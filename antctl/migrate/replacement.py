@@ -90,6 +90,7 @@ class Replacement(Method):
 
     def check_reports(self, reports: preflight.Reports) -> None:
         preflight.require_known_runtimes(reports)
+        self.check_conf_dir(reports)
 
     def make_room(self) -> None:
         if self.record.stages_policies and not self.record.installed:

@@ -171,6 +171,7 @@ class Upstream(Method):
         return prepared
 
     def _check_reports(self, reports: preflight.Reports) -> None:
+        self.check_conf_dir(reports)
         if self._recreation.is_needed:
             preflight.require_known_runtimes(reports)
 

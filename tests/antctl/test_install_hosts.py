@@ -171,6 +171,15 @@ def test_flags_that_differ_from_a_runtime_cause_warnings() -> None:
     assert list(Hosts().warnings(reports)) == []
 
 
+def test_a_migration_needs_the_runtimes_configuration_directory_or_a_link_to_it() -> None:
+    (hosts := Hosts()).override([], "/conf")
+    reports = {"linked": STANDARD | {"confDirIsLinked": True}, "same": {"confDir": "/conf"}, "unknown": {}}
+    hosts.require_conf_dir(reports)
+    assert list(hosts.warnings(reports)) == []
+    with pytest.raises(CommandError, match=r"runtime of other reads '/etc/cni/net\.d'"):
+        hosts.require_conf_dir(reports | {"other": STANDARD})
+
+
 def test_one_report_does_not_move_the_configuration_of_other_nodes() -> None:
     with pytest.raises(CommandError, match=r"net\.d on a \(assumed\)"):
         Hosts().detect({"a": {}, "b": {"confDir": platforms.CONF_DIRS["microk8s"]}})

@@ -12,7 +12,7 @@ import pytest
 
 from agent import config
 from agent.container import prerequisites
-from agent.container.inspect_node import MAX_REPORT, encode, other_plugins
+from agent.container.inspect_node import MAX_REPORT, encode, is_same_directory, other_plugins
 
 
 def test_only_other_pod_networks_are_reported(tmp_path: Path) -> None:
@@ -142,3 +142,11 @@ def test_report_names_a_network_of_the_host_that_overlaps_a_range(
     subprocess.run(["unshare", "--net", "sh", "-ec", setup, "sh", *inspect, *flags], check=True)
     expected = [f"the {overlap} overlaps {address} of the device {device}"] if overlap else []
     assert json.loads((tmp_path / "report").read_text())["overlaps"] == expected
+
+
+def test_a_link_to_the_runtimes_directory_counts_as_that_directory(tmp_path: Path) -> None:
+    for name in ("real", "other"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "link").symlink_to("/real")
+    found = [is_same_directory(tmp_path, path, "/real") for path in ("/link", "/other", "/missing")]
+    assert found == [True, False, False]
