@@ -53,7 +53,7 @@ from tests.e2e.test_egress import pool_and_egress
 from tests.support.ippools import ip_pool, pod, stateful_set
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
-from tests.support.podnet import inside
+from tests.support.podnet import arrives, inside, udp_socket
 from tests.support.waiting import API_ERRORS, eventually
 
 pytestmark = [pytest.mark.lab, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
@@ -275,6 +275,36 @@ async def test_policies_apply(network: Network, direction: str, action: str, err
         await network.kube.delete(CLUSTER_POLICIES.path("deny"))
     await network.reaches("v11-1", "v11-2")
     await network.reaches("v11-2", "v11-1")
+
+
+@pytest.mark.parametrize("egress_rule", [False, True])
+async def test_a_reply_does_not_open_a_denied_connection_between_vlans(
+    network: Network, egress_rule: bool
+) -> None:
+    client, server = network.pods["v11-1"], network.pods["v12-1"]
+    allowed = {"action": "Allow", "ports": [{"protocol": "TCP"}, {"protocol": "UDP", "port": 5001}]}
+    on_server = {"appliedTo": [{"podSelector": {"matchLabels": {"app": "v12-1"}}}]}
+    on_client = {"appliedTo": [{"podSelector": {"matchLabels": {"app": "v11-1"}}}]}
+    drop = {"action": "Drop", **on_server}
+    egress = [drop, {"action": "Allow", **on_client}] if egress_rule else [drop]
+    spec = {"priority": 1, "ingress": [allowed | on_server, drop], "egress": egress}
+    kind = {"apiVersion": CLUSTER_POLICIES.api_version, "kind": "ClusterNetworkPolicy"}
+    try:
+        await enforce(network.kube, {**kind, "metadata": {"name": "closed"}, "spec": spec})
+        await network.reaches("v11-1", "v12-1")
+        for port, is_allowed in ((5001, True), (5002, False)):
+            with (
+                udp_socket(client.netns, client.ips[0]) as first,
+                udp_socket(server.netns, server.ips[0], port) as second,
+            ):
+                for sender, receiver in ((first, second), (second, first), (first, second)):
+                    seconds = 20 if is_allowed else 1
+                    assert await arrives(sender, receiver.getsockname(), receiver, seconds) is is_allowed
+                    if is_allowed:
+                        receiver.recv(100)
+    finally:
+        await network.kube.delete(CLUSTER_POLICIES.path("closed"))
+    await network.reaches("v12-1", "v11-1")
 
 
 @pytest.mark.parametrize("direction", ["ingress", "egress"])

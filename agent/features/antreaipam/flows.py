@@ -154,6 +154,10 @@ class BridgingFlows:
             yield route(3, source, r.REWRITE_MAC.match(1), for_gateway, do=self._through_host)
         yield route(4, source, m.dl_src(pod.mac), do=(r.PKT_DESTINATION.load(r.TO_UPLINK),))
         yield route(5, destination, do=to_pod)  # from a Pod of the Node's Pod CIDR
+        # A packet from a local Pod in another VLAN meets this Pod's ingress rules only when the router sends
+        # it back. Confirming its connection before that would let replies pass although the rules deny it.
+        to_router = (destination, r.PKT_DESTINATION.match(r.TO_UPLINK))
+        yield self._build.flow(t.CONNTRACK_COMMIT, HIGH + 1, *to_router, goto=t.OUTPUT)
 
     def _route(self, rank: int, *match: bytes, do: tuple[bytes, ...]) -> Flow:
         """Return a route that ranks below those to local Pods and above those to other Nodes."""
