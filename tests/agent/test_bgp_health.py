@@ -1,4 +1,4 @@
-"""The findings about BGP sessions and BIRD. tests/e2e/test_bgp.py has a session that goes down."""
+"""BIRD on a full disk, and the BGP findings. tests/e2e/test_bgp.py has a session that goes down."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from agent.features.bgp.bird import Bird, BirdError, find_program, installed_ver
 from agent.features.bgp.health import BGPHealth
 from runtime.health import LASTING
 from tests.agent.test_bgp import PEER, peering
+from tests.support.smalldisk import small_disk
 from tests.support.waiting import eventually
 
 TWO = peering(PEER, PEER | {"address": "10.0.0.8"})
@@ -62,3 +63,34 @@ async def test_bird_is_outdated_only_if_the_image_has_a_later_one(
         (tmp_path / "bird").chmod(0o755)
         health.installed_version = installed_version()
         assert levels(health) == expected
+
+
+@pytest.mark.lab
+async def test_routes_change_while_the_disk_is_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def config(count: int) -> bytes:
+        routes = "".join(f"route 198.18.{n >> 8}.{n & 255}/32 blackhole;\n" for n in range(count))
+        return f"router id 192.0.2.1; protocol static {{ ipv4; {routes} }}".encode()
+
+    async def routes() -> int:
+        return sum(line.startswith("198.18.") for line in await bird.command("show route"))
+
+    with small_disk(tmp_path / "run") as disk:
+        monkeypatch.chdir(disk.path)  # for a short socket path
+        bird = Bird(Path("bird.conf"))
+        bird.write_config(config(10))
+        process = await asyncio.create_subprocess_exec(
+            find_program(), "-f", "-c", bird.config, "-s", bird.socket
+        )
+        try:
+            await eventually(routes, equals=10, ignoring=(BirdError,))
+            for count in (1000, 1, 1000):
+                disk.fill()
+                bird.write_config(config(count))
+                await bird.command("configure")
+                await eventually(routes, equals=count)
+            with pytest.raises(OSError, match="No space left"):
+                bird.write_config(config(5000))
+            assert bird.config.read_bytes().rstrip() == config(1000)
+        finally:
+            process.kill()
+            await process.wait()

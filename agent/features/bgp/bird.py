@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import re
 import shutil
@@ -15,6 +16,7 @@ from runtime.files import replace_file
 
 EGRESS_PREFIX = "egress_"  # of a protocol's name, followed by the Egress IP in hexadecimal
 TIMEOUT = 10.0
+RESERVE = 64 << 10  # bytes of blank lines after the configuration: room for more than 1,000 routes
 
 
 class BirdError(Exception):
@@ -53,10 +55,20 @@ class Bird:
         self.version = ""  # of the process that answered the last command
 
     def write_config(self, content: bytes) -> None:
-        """Replace the file atomically. It contains passwords, so its directory is private. Blocks."""
+        """Replace the file atomically or, on a full disk, overwrite it in place. Blocks, and raises OSError.
+
+        The file contains passwords, so its directory is private.
+        """
         self.config.parent.mkdir(exist_ok=True)
         self.config.parent.chmod(0o700)
-        replace_file(self.config, content, 0o600)
+        try:
+            replace_file(self.config, content + b"\n" * RESERVE, 0o600)
+        except OSError as error:
+            size = self.config.stat().st_size if self.config.exists() else 0
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or len(content) > size:
+                raise
+            with self.config.open("r+b") as file:
+                file.write(content.ljust(size, b"\n"))
 
     async def command(self, text: str) -> list[str]:
         """Run a command and return the lines of the reply, without their codes. Raises BirdError."""
