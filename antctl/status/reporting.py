@@ -42,6 +42,11 @@ _HALFWAY: dict[str, str] = {
     Stage.CHECKING: "its agent has not passed the checks, and it may be cordoned or refuse new Pods",
 }
 
+_COST_OF_RESTART = {
+    SURICATA: "This resets the connections that layer 7 rules inspect.",
+    BGP: "If the routers use BFD, drain each Node first.",
+}
+
 Report = dict[str, Component]
 
 
@@ -79,8 +84,8 @@ def collect(kube: Kube, policies: bool = True, joining: frozenset[str] = frozens
         "Agents": partial(components.agents, unmoved=unmoved, installing=not policies, joining=joining),
         "Open vSwitch": partial(daemon_set, path=OVS),
         "nftables owners": partial(daemon_set, path=NFT_OWNER, rolls=False),
-        "Suricata": partial(daemon_set, path=SURICATA, rolls=False),
-        "BGP speakers": partial(daemon_set, path=BGP, rolls=False),
+        "Suricata": partial(_left_running, path=SURICATA, joining=joining, may_be_empty=bool(unmoved)),
+        "BGP speakers": partial(_left_running, path=BGP, joining=joining, may_be_empty=bool(unmoved)),
         **addons.checks(installing=not policies),
         "APIServices": components.api_services,
     }
@@ -94,6 +99,22 @@ def collect(kube: Kube, policies: bool = True, joining: frozenset[str] = frozens
     if trace:
         report["Migration"] = Component(migration.LOST, [Problem("Migration", trace, migration.RESTORE)])
     return report | run_checks(kube, checks)
+
+
+def _left_running(kube: Kube, path: str, joining: frozenset[str], may_be_empty: bool) -> Component | None:
+    """Check a DaemonSet that does not roll by itself, and warn if an upgrade has left older Pods.
+
+    Agents compare only the program's version, which a distribution's security fix does not change.
+    """
+    component = components.workload(kube, path, rolls=False, may_be_empty=may_be_empty, joining=joining)
+    if component is None or not (found := kube.get(path)):
+        return component
+    name, status = name_of(found), found.get("status", {})
+    if (outdated := status.get("currentNumberScheduled", 0) - status.get("updatedNumberScheduled", 0)) > 0:
+        reason = f"{outdated} of its Pods still run with an earlier image or settings"
+        remedy = f"Delete the {name} Pods, one Node at a time. {_COST_OF_RESTART[path]}"
+        component.warnings.append(Problem(name, reason, remedy))
+    return component
 
 
 def run_checks(kube: Kube, checks: Mapping[str, addons.Check]) -> Report:

@@ -7,11 +7,14 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
+import pytest
+
 from antctl.api.controller import GATES_PATH
 from antctl.api.mode import current
 from antctl.api.session import Session
 from antctl.health import components
-from antctl.kube.client import AGENT, Kube
+from antctl.kube.client import AGENT, BGP, SURICATA, Kube
+from antctl.status import reporting
 from client.resources import AGENT_INFOS, BGP_POLICIES, NODES, PODS, TRAFFIC_CONTROLS
 from tests.antctl.server import FixedServer, write_kubeconfig
 
@@ -55,3 +58,28 @@ def test_a_deleted_node_and_the_report_of_an_unready_agent_are_named(tmp_path: P
             "antrea-agent on n1": "the container antrea-agent is not ready; its last report: No address.",
             "antrea-agent on n2": "the Node was deleted",
         }
+
+
+@pytest.mark.parametrize(("path", "title"), [(SURICATA, "Suricata"), (BGP, "BGP speakers")])
+@pytest.mark.parametrize("updated", [0, 1])
+def test_a_pod_that_an_upgrade_left_running_is_a_warning(
+    tmp_path: Path, path: str, title: str, updated: int
+) -> None:
+    name = path.rpartition("/")[2]
+    metadata = {"name": name, "namespace": "kube-system", "generation": 2}
+    spec = {"selector": {"matchLabels": {}}, "template": {"spec": {"containers": [{"image": "new"}]}}}
+    counts = {"desiredNumberScheduled": 1, "currentNumberScheduled": 1, "updatedNumberScheduled": updated}
+    daemon_set = {"metadata": metadata, "spec": spec, "status": counts | {"observedGeneration": 2}}
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    pods = {"items": [{"metadata": metadata, "spec": {"nodeName": "n1"}, "status": ready}]}
+    documents = {AGENT: daemon_set, path: daemon_set, PODS.path(namespace="kube-system"): pods}
+
+    def respond(asked: str, _: object) -> tuple[int, bytes]:
+        return (200, json.dumps(documents[asked]).encode()) if asked in documents else (404, b"{}")
+
+    with closing(FixedServer(respond)) as server:
+        kube = Kube(Session(current(), str(write_kubeconfig(tmp_path / "config", server.url))))
+        report = {title: reporting.collect(kube, policies=False)[title]}
+    assert reporting.is_healthy(report)
+    assert report[title].state == ("OK" if updated else "Warning")
+    assert (f"Next: Delete the {name} Pods" in reporting.to_text(report)) is not bool(updated)
