@@ -413,8 +413,24 @@ async def test_open_connections_follow_changes(world: World, client: RestClient)
         await enforce(client, policy("ingress", "c", PUBLIC), policy("egress", "c", KEYWORDS))
         assert answered(one, "GET /public/a")
         assert not answered(one, "GET /old")
-        await enforce(client, policy("ingress", "c", PUBLIC, name="another"))
+        await enforce(client, policy("ingress", "c", PUBLIC, ports=[{"port": HTTP}]))
         assert not answered(other, "GET /secret")
+
+
+@pytest.mark.parametrize("tls", [[], [{"tls": {"sni": "shop.test"}}]], ids=["http", "http-and-tls"])
+async def test_renaming_a_rule_keeps_its_connections(
+    world: World, client: RestClient, tls: list[Manifest]
+) -> None:
+    allowed, logs = PUBLIC + tls, world.lab.directory.node("node-1").log / "networkpolicy/l7engine"
+    name = f"renamed-{len(tls)}"
+    await enforce(client, policy("ingress", "c", allowed))
+    with connect(world.pods["a"], world.pods["c"].ips[0]) as sock:
+        assert answered(sock, "GET /public/a")
+        await enforce(client, policy("ingress", "c", allowed, name=name, enableLogging=not tls))
+        assert answered(sock, "GET /public/a")
+        assert not answered(sock, "GET /secret")
+    alert = f"Reject by AntreaClusterNetworkPolicy:ingress {name}"
+    await eventually(lambda: any(alert in log.read_text() for log in logs.iterdir()), "alerts have the name")
 
 
 async def test_a_staged_policy_is_not_enforced(world: World, client: RestClient) -> None:

@@ -110,11 +110,14 @@ def policy(raw: bytes, known: Mapping[str, Policy] | None = None) -> Policy:
     rules: dict[str, Rule] = {}
     known_identities = tuple(message.knownLabelIdentities[:])
     counts = {"In": 0, "Out": 0}
+    layer7_names: dict[tuple[object, ...], str] = {}
     for entry in () if unsupported else message.rules:
         precedence = _precedence(message, entry)
         position = counts[entry.direction] if precedence is None else precedence.rule
         counts[entry.direction] += 1
-        made = _rule(entry, name, reference, applied_to, precedence, position, staged, known_identities)
+        made = _rule(
+            entry, name, reference, applied_to, precedence, position, staged, known_identities, layer7_names
+        )
         if message.endsConnections and not staged:
             made = replace(made, ends_connections=True)
         first = rules.setdefault(made.id, made)  # of duplicate rules, keep the first
@@ -219,7 +222,9 @@ def _rule(
     position: int,
     staged: bool,
     known_identities: tuple[int, ...],
+    layer7_names: dict[tuple[object, ...], str],
 ) -> Rule:
+    """Decode a rule. ``layer7_names`` collects the name of the policy's first layer 7 rule for each match."""
     direction = Direction(entry.direction)
     encoded = entry.to if direction is Direction.EGRESS else getattr(entry, "from")
     peer = Peer() if encoded.unknownLabelIdentities else _peer(encoded, reference)
@@ -231,15 +236,10 @@ def _rule(
         action = Action.ALLOW  # no tier follows the baseline
     hindrance = _unsupported_reason(entry)
     per_rule = tuple(entry.appliedToGroups)
-    content: tuple[object, ...] = (
-        direction.value,
-        peer,
-        services,
-        action,
-        per_rule,
-        entry.enableLogging,
-        entry.name,
-    )
+    content: tuple[object, ...] = (direction.value, peer, services, action, per_rule)
+    # A new ID resets a layer 7 rule's connections, so it depends on the name only to tell two rules apart.
+    if staged or not entry.l7Protocols or layer7_names.setdefault(content, entry.name) != entry.name:
+        content += (entry.enableLogging, entry.name)
     blocks = identities.NONE
     if encoded.unknownLabelIdentities:
         blocks = identities.unknown(known_identities)

@@ -19,7 +19,14 @@ from pathlib import Path
 from typing import Any
 
 from agent.core.suricata import OUTLET, settings
-from agent.core.suricata.signatures import DECLARATIONS, NOTHING, for_tenant, from_tenant, without_rule
+from agent.core.suricata.signatures import (
+    DECLARATIONS,
+    NOTHING,
+    for_tenant,
+    from_tenant,
+    needs_reload,
+    without_rule,
+)
 from runtime import log
 from runtime.files import replace_file
 
@@ -137,8 +144,7 @@ class Suricata:
         return self._directory / f"antrea-tenant-{vlan}.pending"
 
     async def load(self, vlan: int, signatures: str) -> None:
-        # The scripts read the rest of the file for each request.
-        changed = without_rule(signatures) != without_rule(self.tenants.get(vlan, ""))
+        changed = needs_reload(self.tenants.get(vlan, ""), signatures)
         try:
             if changed or vlan in self._uncertain:
                 self._pending(vlan).touch()

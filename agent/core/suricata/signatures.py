@@ -9,6 +9,7 @@ takes other requests for bodies, pauses at a CONNECT, and reports only 512 irreg
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
@@ -25,6 +26,7 @@ DECLARATIONS = f"drop tcp-pkt any any -> any any ({_SCRIPT} noalert; sid:1;)\n" 
 _REJECTED, _IS_TLS = "flowint:verdict,==,1;", "flowint:verdict,==,2;"  # set by lua/connection.lua
 # Suricata captures the resets that it sends, and must not answer them. ("flags:!R" would skip data packets.)
 _NO_RESET = "tcp.hdr; byte_test:1,!&,4,13;"
+_RULE_IN_ALERT = re.compile(r'(\(msg:"\w+ by \S+) [^"]*')
 _TOO_LONG = (
     f"its l7Protocols do not fit into the {MAX_SIGNATURE} bytes of a Suricata signature; "
     "use fewer or shorter ones, or wildcards"
@@ -73,6 +75,17 @@ def from_tenant(text: str, vlan: int) -> str:
 def without_rule(text: str) -> str:
     """Strip the comment lines that hold a rules file's HTTP allow list, so that it accepts no connection."""
     return "".join(line for line in text.splitlines(keepends=True) if not line.startswith("#"))
+
+
+def needs_reload(loaded: str, text: str) -> bool:
+    """Return whether Suricata must reload a tenant whose rules file changes from ``loaded`` to ``text``.
+
+    The scripts read the comment lines for each request. A reload resets the tenant's HTTP connections, so a
+    rule that allows HTTP keeps its former name in the alerts about server names.
+    """
+    if all('# http "yes"\n' in each for each in (loaded, text)):
+        loaded, text = (_RULE_IN_ALERT.sub(r"\1", each) for each in (loaded, text))
+    return without_rule(loaded) != without_rule(text)
 
 
 def _tls(owner: str, names: Sequence[str], logged: bool) -> Iterator[Signature]:

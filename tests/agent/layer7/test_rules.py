@@ -11,10 +11,11 @@ import pytest
 from agent.core.policies import wire
 from agent.core.suricata.process import SuricataError, check_scripting, close_tenants, find
 from agent.core.suricata.settings import EventLog
+from agent.core.suricata.signatures import needs_reload, signatures
 from agent.datapath.pipeline.client import ConjunctionIds, FlowProgrammer
 from agent.features.layer7.engine import Engine
 from agent.features.layer7.inspection import MAX_RULES, Inspection, VlanIds
-from agent.net.model import Action, NodeConfig
+from agent.net.model import Action, L7Protocol, NodeConfig
 from tests.agent.policies.support import policy_message
 from tests.agent.policies.test_native import ALLOW, EVERYTHING, SERVICE, Node
 
@@ -25,6 +26,25 @@ def message(target: str = "web") -> bytes:
     )
     made.rules[0].l7Protocols.add(http={"path": "/"})
     return made.SerializeToString()
+
+
+def test_a_rules_id_depends_on_its_name_only_if_an_earlier_rule_matches_the_same() -> None:
+    made = wire.pb.NetworkPolicy.FromString(message())
+    [before] = wire.policy(made.SerializeToString()).rules
+    made.rules.add().CopyFrom(made.rules[0])
+    made.rules[0].name, made.rules[0].enableLogging = "renamed", True
+    first, second = wire.policy(made.SerializeToString()).rules
+    assert (first.name, first.id) == ("renamed", before.id)
+    assert second.id != before.id
+
+
+def test_a_new_name_reloads_only_a_tenant_without_http_connections() -> None:
+    http, tls = L7Protocol("http"), L7Protocol("tls", "example.com")
+    for allowed, expected in (([http], False), ([http, tls], False), ([tls], True)):
+        assert needs_reload(signatures("p", "old", allowed), signatures("p", "new", allowed)) is expected
+    loaded = signatures("p", "old", [http, tls])
+    assert needs_reload(loaded, signatures("other", "old", [http, tls]))
+    assert needs_reload(loaded, signatures("p", "old", [http, L7Protocol("tls", "example.org")]))
 
 
 async def test_without_the_gate_the_rule_drops_and_says_so() -> None:
