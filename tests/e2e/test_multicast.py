@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import re
+import signal
 import socket
 import struct
 from collections.abc import Callable, Iterator
@@ -87,12 +89,11 @@ class Cluster:
         return self.lab.run_on_node(node, line.split(), stretched(60)).stdout
 
     def wait_protected(self, node: str, group: str) -> None:
-        """Wait until the Node would drop its leave for the group, and has left all other groups."""
+        """Wait until the Node has joined only this group. By then, its table must drop the leave."""
         wait_until(
             lambda: re.findall(r"inet +(23\S+)", self.run(node, "ip maddr show br-phy")), equals=[group]
         )
-        rules = "nft list table ip antrea-multicast"
-        wait_until(lambda: socket.inet_aton(group).hex() in self.run(node, rules))
+        assert socket.inet_aton(group).hex() in self.run(node, "nft list table ip antrea-multicast")
 
     def flows(self, node: str, group: str = "224.0.0.0/4") -> int:
         """Count the multicast pipeline's flows for groups."""
@@ -140,8 +141,6 @@ def cluster() -> Iterator[Cluster]:
         "mcast", nodes=3, family="dual", agent_config=ROOT / "docs/examples/multicast.conf"
     ) as lab:
         made = Cluster(lab)
-        # Repeat leaves at once. The rules see only the first record of a report.
-        made.run("node-2", "sysctl net.ipv4.conf.br-phy.igmpv3_unsolicited_report_interval=1")
         yield made
         for node in lab.directory.nodes():
             assert not re.search(r'File ".*features/multicast', made.log(node))
@@ -377,6 +376,18 @@ def test_an_agents_restart_neither_leaves_nor_widens_a_source_specific_join(clus
         with b.join(group, "192.0.2.1"):
             router.expect("include", outside.ip, "192.0.2.1")
     assert all(mode == "include" and outside.ip in sources for mode, sources in router.history)
+
+
+def test_the_node_joins_a_group_only_when_its_table_drops_the_leave(cluster: Cluster) -> None:
+    agent, group = cluster.lab.process("node-2/antrea-agent")["pid"], new_group()
+    with closing(Router(cluster.outside, cluster.node2, group)) as router, cluster.b.join(group):
+        wait_until(router.state, equals=("exclude", set()), interval=0.005)
+        os.kill(agent, signal.SIGSTOP)
+        try:
+            table = cluster.run("node-2", "nft list table ip antrea-multicast")
+        finally:
+            os.kill(agent, signal.SIGCONT)
+    assert socket.inet_aton(group).hex() in table
 
 
 def test_10000_joins_and_malformed_igmp_harm_no_other_pod(cluster: Cluster) -> None:

@@ -2,6 +2,9 @@
 
 Streams continue while no agent runs. The kernel leaves the agent's groups when it exits, so a rule drops
 those leave messages, and the interfaces are set to accept all multicast frames.
+
+The kernel puts the leaves of many groups into one report. So a group enters the table before it is joined,
+and the rules look past the records of groups that have just been removed from the table.
 """
 
 from __future__ import annotations
@@ -34,6 +37,8 @@ TABLE = "ip antrea-multicast"
 ALLMULTI = "allmulti"  # a directory with an empty file for each interface on which the agent set the flag
 _ROUTABLE = "ip daddr 224.0.1.0-239.255.255.255 ip protocol != 2"
 _FIRST_ROUTABLE = 0xE0000100
+# Where a record can start, in bits. Older kernels cannot match past the first 255 bytes of a report.
+_RECORD_OFFSETS = range(64, 1952, 32)
 _EXPECTED = (LookupError, NftError, OSError)
 
 
@@ -59,10 +64,11 @@ class HostForwarding:
         self._interfaces: dict[str, int] = {}
         self._transport = ""
         self._protected: set[tuple[int, Filter]] = set()  # the joins whose leave messages the table drops
+        self._table_works = False
         self._links = ReconcileLoop("multicast-interfaces", self._sync_links, expected=_EXPECTED, resync=60)
         self._joins = ReconcileLoop("multicast-joins", self._sync_joins, expected=_EXPECTED, cooldown=0.01)
         self._rules = ReconcileLoop(
-            "multicast-nftables", self._sync_rules, expected=_EXPECTED, debounce=0.1, at_start=False
+            "multicast-nftables", self._sync_rules, expected=_EXPECTED, cooldown=0.1, at_start=False
         )
         self._subscription = HostSubscription(self._links.trigger_now, tables=(self._table,), addresses=True)
 
@@ -109,8 +115,9 @@ class HostForwarding:
         return {(group, each) async for group in paced(routable) for each in self._filters(group)}
 
     async def _sync_joins(self) -> None:
-        # A group or source is left only after the table has stopped dropping its leave message.
-        desired, indexes = await self._desired() | self._protected, list(self._interfaces.values())
+        # Joins and leaves follow the table, unless it cannot be written.
+        desired = self._protected if self._table_works else await self._desired() | self._protected
+        indexes = list(self._interfaces.values())
 
         def update() -> None:
             joins = {(index, *each) for index in indexes for each in desired}
@@ -129,13 +136,14 @@ class HostForwarding:
         sources = {(group, source) for group, each in desired for source in each.included}
         # With encryption, Pods' packets leave in plain text only through explicitly listed interfaces.
         outbound = [name for name in names if name in self._configured or not self._encrypted]
-        self._protected |= desired
+        works = False
         try:
             await self._table.replace(chains(self._node, self._transport, names, outbound, groups, sources))
+            works = True
         except NftError as error:
             raise NftError(f"{error}; multicast needs the kernel module nft_dup_ipv4") from error
         finally:
-            self._protected = desired
+            self._protected, self._table_works = desired, works
             self._joins.trigger()
 
 
@@ -165,19 +173,28 @@ def chains(
         address = next(ip for ip in node.transport_ips if ip.version == 4)
         output.append(f'{_ROUTABLE} oifname "{transport}" ip saddr {pods} ip saddr set {address}')
     message = f"ip protocol 2 oifname {interfaces} @th,0,8"
-    record = f"{message} {igmp.REPORT_V3} @th,64,8"  # the type of a report's first record
     if groups:
         joined = "{ " + ", ".join(map(hex, sorted(groups))) + " }"
-        output += [
-            f"{message} {igmp.LEAVE} @th,32,32 {joined} {DISCARD_COPY}",
-            f"{record} {igmp.TO_INCLUDE} @th,80,16 0 @th,96,32 {joined} {DISCARD_COPY}",  # without sources
+        output.append(f"{message} {igmp.LEAVE} @th,32,32 {joined} {DISCARD_COPY}")
+    output.append(f"{message} {igmp.REPORT_V3} jump reports")
+    # A leave is a record's header and group or, for a source-specific join, its group and first source.
+    leaves = [igmp.TO_INCLUDE << 56 | group for group in sorted(groups)]
+    leaves += [group << 32 | source for group, source in sorted(sources)]
+    reports = []
+    for offset in _RECORD_OFFSETS:
+        reports += [
+            f"@th,{offset},8 {igmp.TO_INCLUDE} @th,{offset},64 @leaves {DISCARD_COPY}",
+            f"@th,{offset},8 {igmp.BLOCK_SOURCES} @th,{offset + 32},64 @leaves {DISCARD_COPY}",
         ]
-    if sources:
-        pairs = ", ".join(hex(group << 32 | source) for group, source in sorted(sources))
-        output.append(f"{record} {igmp.BLOCK_SOURCES} @th,96,64 {{ {pairs} }} {DISCARD_COPY}")
+    elements = [f"elements = {{ {', '.join(map(hex, leaves))} }}"] if leaves else []
     return "".join(
-        f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
-        for name, lines in (("prerouting", prerouting), ("output", output))
+        f"  {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
+        for name, lines in (
+            ("set leaves", ["typeof @th,0,64", *elements]),
+            ("chain reports", reports),
+            ("chain prerouting", prerouting),
+            ("chain output", output),
+        )
     )
 
 
