@@ -306,8 +306,8 @@ async def test_a_tier_that_was_made_a_moment_ago_is_looked_up(
         assert isinstance(rules(create({**spec, "tier": tier})), Verdict)
 
 
-def create(document: dict[str, Any]) -> AdmissionRequest:
-    body = msgspec.json.encode({"metadata": {"name": "p"}, "spec": document})
+def create(document: dict[str, Any], **metadata: Any) -> AdmissionRequest:
+    body = msgspec.json.encode({"metadata": {"name": "p", **metadata}, "spec": document})
     return AdmissionRequest(
         uid="1",
         kind=GroupVersionKind("crd.antrea.io", "v1beta1", "ClusterNetworkPolicy"),
@@ -340,8 +340,31 @@ OWN_NAMESPACE = {"namespaces": {"match": "Self"}}
 )
 def test_a_peer_with_an_ignored_field_is_admitted_with_a_warning(peer: dict[str, Any], conflict: str) -> None:
     rules = PolicyRules({"application"}.__contains__, nowhere, layer7=True)
-    verdict = rules(create(egress(action="Drop", to=[BLOCK, NAME, SELECTOR | OWN_NAMESPACE, peer])))
+    verdict = rules(create(egress(to=[BLOCK, NAME, SELECTOR | OWN_NAMESPACE, peer])))
     assert isinstance(verdict, Verdict)
     assert verdict.allowed
     [warning] = verdict.warnings
     assert warning.endswith(f"spec.egress[0].to[3]: {conflict} is ignored, and must be a separate peer")
+
+
+@pytest.mark.parametrize(
+    ("fields", "enforcement", "warns"),
+    [
+        ({"action": "Drop", "to": [NAME]}, "enforce", True),
+        ({"action": "Reject", "to": [BLOCK, NAME]}, None, True),
+        ({"action": "Pass", "to": [NAME]}, None, True),
+        ({"to": [NAME], "l7Protocols": [{"http": {}}]}, None, True),
+        ({"action": "Drop", "to": [NAME]}, "audit", False),
+        ({"action": "Drop", "to": [BLOCK]}, None, False),
+        ({"to": [NAME]}, None, False),
+    ],
+)
+def test_a_rule_that_makes_dns_wait_for_the_agent_is_admitted_with_a_warning(
+    fields: dict[str, Any], enforcement: str | None, warns: bool
+) -> None:
+    rules = PolicyRules({"application"}.__contains__, nowhere, layer7=True)
+    annotations = enforcement and {"policy.antrea.io/enforcement": enforcement}
+    verdict = rules(create(egress(**fields), annotations=annotations))
+    assert isinstance(verdict, Verdict)
+    assert verdict.allowed
+    assert ["get no DNS responses" in each for each in verdict.warnings] == [True] * warns

@@ -14,6 +14,7 @@ from computation.admission.objects import (
 )
 from computation.admission.policies import policy_refusal
 from controller.features.antreapolicy.admission.enforceable import policy_error
+from controller.features.antreapolicy.admission.policies.dns import dns_warnings
 
 # Tier names from before the Tier CRD existed.
 LEGACY_TIERS: Final = frozenset(
@@ -49,7 +50,7 @@ class PolicyRules:
         spec: Spec = policy.spec or NetworkPolicySpec()
         ignored: list[str] = []
         refusal = self.refusal(spec) or policy_error(request, ignored.append)
-        shown = [*ignored[:MOST_IGNORED], *warnings(spec)]
+        shown = [*ignored[:MOST_IGNORED], *warnings(spec), *dns_warnings(spec, request.object)]
         verdict = refused(refusal) if refusal else Verdict(True, warnings=shown)
         missing = self._missing_tier(spec)
         return self._unless_there(missing, verdict) if missing else verdict
