@@ -114,11 +114,13 @@ def describe(kube: Kube, settings: Settings, plan: Plan) -> None:
             f"Domain names ({abbreviate(names)}): a Pod may have to resolve a name again before it can "
             "connect."
         )
-    if names := sorted({name for name, rule in by_name if rule["action"] != "Allow"}):
+    if names := sorted(
+        {name for name, rule in by_name if rule["action"] != "Allow" or rule.get("l7Protocols")}
+    ):
         plan.losses.append(
             "A new agent does not know the addresses of domain names. Until a name is resolved again, the "
-            f"rules that deny or pass it in {', '.join(names)} do not match an address that a Pod has "
-            "cached."
+            f"rules that deny, pass or inspect it in {', '.join(names)} do not match an address that a Pod "
+            "has cached."
         )
 
 

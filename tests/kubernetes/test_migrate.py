@@ -134,18 +134,22 @@ def test_plan_names_upstreams_features_that_cannot_move_live(
     kube.patch(f"{CORE}/configmaps/antrea-config", {"data": {"antrea-agent.conf": settings}})
     add_node(kube, "linux", cidr="10.0.0.0/24")
     add_node(kube, "windows", system="windows")
-    rule = {"action": "Drop", "to": [{"fqdn": "*.example.com"}]}
-    spec = {"priority": 1, "appliedTo": [{"podSelector": {}}], "egress": [rule]}
-    policy = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "ClusterNetworkPolicy", "spec": spec}
-    kube.create(
-        "/apis/crd.antrea.io/v1beta1/clusternetworkpolicies", policy | {"metadata": {"name": "sites"}}
-    )
+    for name, rule in (
+        ("sites", {"action": "Drop"}),
+        ("inspected", {"action": "Allow", "l7Protocols": [{"http": {}}]}),
+    ):
+        egress = [rule | {"to": [{"fqdn": "*.example.com"}]}]
+        spec = {"priority": 1, "appliedTo": [{"podSelector": {}}], "egress": egress}
+        policy = {"apiVersion": "crd.antrea.io/v1beta1", "kind": "ClusterNetworkPolicy", "spec": spec}
+        kube.create(
+            "/apis/crd.antrea.io/v1beta1/clusternetworkpolicies", policy | {"metadata": {"name": name}}
+        )
     output = plan("--set=noSNAT=true", fails=True)
     rest, _, obstacles = output.partition("Must be resolved first")
     rest, _, losses = rest.partition("Needs your confirmation")
     assert "Found upstream Antrea v2.4.1." in rest
     assert "NodePortLocal" in rest
-    assert "deny or pass it in sites" in losses
+    assert "deny, pass or inspect it in inspected, sites" in " ".join(losses.split())
     assert "up to 2.7" not in losses
     for obstacle in (
         "wireguard tunnels",
