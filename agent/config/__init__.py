@@ -37,7 +37,7 @@ from runtime import config, log, periods, tls
 from runtime.config import Defaulted, Inert, Section, check
 from runtime.configkeys import spellings, when_unset
 from runtime.features import GATES, REMOVED, FeatureGates
-from runtime.settings import DaemonConfig, check_address, check_server, notes
+from runtime.settings import DaemonConfig, check_address, check_server, host_warnings, notes, url_warnings
 
 DEFAULT_PATH = "/etc/antrea/antrea-agent.conf"
 LOG_DIRECTORY = "/var/log/antrea"
@@ -559,6 +559,8 @@ def _checked(
 
 def _warnings(value: AgentConfig, source: str) -> Iterator[str]:
     """Report mistakes with which an agent can run on an existing Node, and which must not stop an upgrade."""
+    yield from url_warnings(value.controller_address, "controllerAddress", source)
+    yield from host_warnings(value.dns_server_override, "dnsServerOverride", source)
     for key, name in (("ovsBridge", value.ovs_bridge), ("hostGateway", value.host_gateway)):
         if not LINK_NAME.fullmatch(name):
             yield (

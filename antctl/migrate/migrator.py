@@ -100,6 +100,9 @@ def _move(kube: Kube, record: Record, request: Request, terminal: Terminal, is_n
     if method.nodes.at("", among=nodes):
         method.describe_overlaps(plan)
         method.describe_full_nodes(plan, nodes)
+    if options.dry_run and options.assignments and not plan.obstacles:  # a real run warns when it installs
+        for warning in method.planned_settings().warnings():
+            terminal.progress(f"Warning: {warning}")
     if not _present(plan, request, terminal, asks=_has_settled(method, nodes)):
         return
     # The answer to a cut-over's confirmation covers the policies too.

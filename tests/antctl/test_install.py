@@ -114,6 +114,37 @@ def test_invalid_flags_print_no_manifest(
     assert message in err
 
 
+@pytest.mark.parametrize(
+    ("key", "valid", "malformed"),
+    [
+        (
+            "kubeAPIServerOverride",
+            ["api.example.com", "192.0.2.1:6443/", "https://[2001:db8::1]:6443/prefix"],
+            ["https//api:6443", "https://192.0.2:6443", "api server", "https://a,b", "https://<API>:6443"],
+        ),
+        (
+            "controllerAddress",
+            ["192.0.2.1:10349"],
+            ["192.0.2.1.10349"],
+        ),
+        (
+            "dnsServerOverride",
+            ["dns.", "192.0.2.1:5353", "2001:db8::1", "[2001:db8::1]:53"],
+            ["udp://192.0.2.1", "192.0.2.1:dns", "192.0.2.1:70000", "192.0.2.1,192.0.2.2", "192.0.2.256"],
+        ),
+    ],
+)
+def test_an_unusable_server_address_causes_a_warning(
+    key: str, valid: list[str], malformed: list[str]
+) -> None:
+    def is_reported(value: str) -> bool:
+        settings = Settings({})
+        settings.assign(f"{key}={value}")
+        return any(each.startswith(key) for each in settings.warnings())
+
+    assert list(filter(is_reported, valid + malformed)) == malformed
+
+
 def test_a_setting_goes_to_the_components_that_have_it() -> None:
     settings = Settings({})
     for each in (

@@ -305,3 +305,22 @@ def test_plan_names_skipped_hooks_long_grace_periods_and_full_nodes(kube: Kube, 
     assert disruptions.endswith("kube-system/slow.")
     kube.patch("/api/v1/nodes/a/status", {"status": {"allocatable": {"pods": "5"}}})
     assert "need room for 4 more Pod(s): a." in plan(fails=True)
+
+
+def test_dry_run_warns_about_an_unusable_server_address(kube: Kube, plan) -> None:
+    add_daemon_set(kube, "calico-node")
+    assert "Warning: kubeAPIServerOverride" in plan("--set=kubeAPIServerOverride=https//api:6443")
+
+
+def test_resumed_migration_rejects_a_directory_that_the_runtimes_do_not_read(
+    cluster: Cluster, kube: Kube, migrate, capsys
+) -> None:
+    annotate(kube, FLANNEL)
+    add_node(kube, "b", FLANNEL, "10.0.1.0/24")
+    add_daemon_set(kube, "kube-flannel-ds")
+    migrate("--nodes=a")
+    before = kube.get(f"{DAEMON_SETS}/antrea-agent")["spec"]
+    words = ["migrate", "--yes", "--skip-connectivity-check", "--cni-conf-dir=/etc/cni/net"]
+    assert run(["antctl", "-k", str(cluster.kubeconfig), *words]) == 1
+    assert "the container runtime of a, b reads '/etc/cni/net.d'" in capsys.readouterr().err
+    assert kube.get(f"{DAEMON_SETS}/antrea-agent")["spec"] == before
