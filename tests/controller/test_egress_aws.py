@@ -211,6 +211,33 @@ async def test_capacity_is_published_and_respected_and_full_nodes_can_swap(plane
     assert changes(ec2).count(UNASSIGN) == 1
 
 
+@pytest.mark.parametrize("obstacle", ["", "full", "other subnet"])
+@pytest.mark.daemons
+async def test_a_swap_between_full_interfaces_keeps_the_elastic_ips(plane, ec2, obstacle):
+    """The addresses swap through Node 3, and wait for as long as its interface cannot have one."""
+    ips = IP, "10.0.0.101"
+    for number in (1, 2, 3):  # one slot is left on each
+        ec2.addresses[number] += [f"10.0.0.{number}1", f"10.0.0.{number}2"]
+    ec2.addresses[3] += ["10.0.0.33"] if obstacle == "full" else []
+    ec2.subnets = {3: "subnet-3"} if obstacle == "other subnet" else {}
+    async with leader(plane):
+        for ip, number in zip(ips, (1, 2), strict=True):
+            await place(plane, ip, number)
+            await reported(plane, ip, "Assigned")
+        ec2.elastic.update(ips)
+        await resynced(ec2)
+        for ip, number in zip(ips, (2, 1), strict=True):
+            await place(plane, ip, number)
+        if obstacle:
+            await resynced(ec2)
+            assert len(changes(ec2)) == 2
+            for ip in ips:
+                assert "Elastic IP" in await reported(plane, ip, "CapacityExceeded")
+            ec2.addresses[3], ec2.subnets = ["10.0.0.3"], {}
+        await eventually(lambda: tuple(map(ec2.holder, ips)) == (2, 1), "they are swapped")
+    assert ec2.elastic == set(ips)
+
+
 @pytest.mark.daemons
 async def test_an_egress_without_a_node_keeps_its_address_until_it_is_deleted(plane, ec2):
     async with leader(plane):

@@ -47,6 +47,8 @@ class FakeEC2:
 
     def __init__(self, addresses, on_change=lambda: None):
         self.addresses = addresses
+        self.elastic = set()  # the addresses that have an Elastic IP
+        self.subnets = {}  # by instance number; the default is subnet-0
         self.actions = []
         self.refusal = None  # for every request
         self.response = None  # an HTTP status and a body, for every request
@@ -99,7 +101,7 @@ class FakeEC2:
         assert 5 <= int(form["MaxResults"]) <= 1000
         found = [each for each in (self.stale or self.addresses).items() if f"i-{each[0]}" in form.values()]
         start = int(form.get("NextToken", 0))
-        page = [{"instancesSet": [_instance(*each)]} for each in found[start : start + PAGE]]
+        page = [{"instancesSet": [self._instance(*each)]} for each in found[start : start + PAGE]]
         return {"reservationSet": page} | ({"nextToken": start + PAGE} if found[start + PAGE :] else {})
 
     def _change(self, form):
@@ -111,7 +113,10 @@ class FakeEC2:
         if form["Action"].startswith("Unassign"):
             if holder != number:
                 raise Refused("InvalidParameterValue", 400)
-        elif holder is not None and form.get("AllowReassignment") != "true":
+            self.elastic.discard(ip)
+        elif holder is not None and (
+            form.get("AllowReassignment") != "true" or self.subnets.get(holder) != self.subnets.get(number)
+        ):
             raise Refused("InvalidParameterValue", 400)
         elif sum((":" in each) == (":" in ip) for each in self.addresses[number] if each != ip) >= LIMIT:
             raise Refused("PrivateIpAddressLimitExceeded", 400)
@@ -122,12 +127,14 @@ class FakeEC2:
         self._on_change()
         return {}
 
-
-def _instance(number, ips):
-    interface = {
-        "networkInterfaceId": f"eni-{number}",
-        "attachment": {"deviceIndex": 0},
-        "privateIpAddressesSet": [{"privateIpAddress": ip} for ip in ips if ":" not in ip],
-        "ipv6AddressesSet": [{"ipv6Address": ip} for ip in ips if ":" in ip],
-    }
-    return {"instanceId": f"i-{number}", "instanceType": "t3.small", "networkInterfaceSet": [interface]}
+    def _instance(self, number, ips):
+        associations = {ip: {"association": {"publicIp": "198.51.100.1"}} for ip in self.elastic}
+        private = [{"privateIpAddress": ip, **associations.get(ip, {})} for ip in ips if ":" not in ip]
+        interface = {
+            "networkInterfaceId": f"eni-{number}",
+            "subnetId": self.subnets.get(number, "subnet-0"),
+            "attachment": {"deviceIndex": 0},
+            "privateIpAddressesSet": private,
+            "ipv6AddressesSet": [{"ipv6Address": ip} for ip in ips if ":" in ip],
+        }
+        return {"instanceId": f"i-{number}", "instanceType": "t3.small", "networkInterfaceSet": [interface]}

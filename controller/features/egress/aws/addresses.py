@@ -28,6 +28,7 @@ class Addresses:
 
     def __init__(self, ec2: EC2, records: Records, is_leader: Callable[[], bool]) -> None:
         self.by_instance: dict[str, list[Interface]] = {}
+        self.elastic: set[IPAddress] = set()  # the addresses that have an Elastic IP
         self._by_id: dict[str, Interface] = {}
         self._ec2, self._records, self._is_leader = ec2, records, is_leader
         self._expiry = 0.0
@@ -46,8 +47,10 @@ class Addresses:
             return
         self._by_id = {interface.id: interface for interface in await self._ec2.interfaces(needed)}
         self.by_instance = {instance: [] for instance in needed}
+        self.elastic &= {ip for _, ip in self._changes}  # a description can omit an address that has moved
         for interface in self._by_id.values():
             self.by_instance[interface.instance].append(interface)
+            self.elastic |= interface.elastic
         self._expiry = now + MAX_AGE
         changes, self._changes = self._changes, {}
         for (interface_id, ip), (assigned, when) in changes.items():
@@ -84,7 +87,8 @@ class Addresses:
             raise NotAssignable(
                 CAPACITY_EXCEEDED,
                 f"{target.id} is at its limit of {target.limits[ip.version]} IPv{ip.version} addresses; "
-                "add Nodes to the ExternalIPPool or use a larger instance type",
+                "add Nodes to the ExternalIPPool or use a larger instance type, because an address with an "
+                "Elastic IP makes room only if another interface has a free slot",
             )
         holders = self._records.holders.get(ip, {})
         sources = [each for each in holders if each in self._by_id and ip in self._by_id[each].addresses]

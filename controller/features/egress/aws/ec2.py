@@ -46,6 +46,8 @@ class Interface:
     is_primary: bool
     addresses: set[IPAddress]
     limits: dict[int, int]  # the number of addresses that it can have, by IP version
+    subnet: str = ""
+    elastic: frozenset[IPAddress] = frozenset()  # those of its addresses that have an Elastic IP
 
     def free_slots(self, version: int) -> int:
         return self.limits[version] - sum(ip.version == version for ip in self.addresses)
@@ -141,7 +143,8 @@ class EC2:
                     yield self._interface(instance, described)
 
     def _interface(self, instance: dict[str, Any], described: dict[str, Any]) -> Interface:
-        addresses = [each["PrivateIpAddress"] for each in described.get("PrivateIpAddresses", ())]
+        private = described.get("PrivateIpAddresses", ())
+        addresses = [each["PrivateIpAddress"] for each in private]
         addresses += [each["Ipv6Address"] for each in described.get("Ipv6Addresses", ())]
         attachment = described.get("Attachment", {})
         return Interface(
@@ -153,6 +156,8 @@ class EC2:
                 version: limit - len(described.get(f"Ipv{version}Prefixes", ()))
                 for version, limit in self._type_limits(instance["InstanceType"]).items()
             },
+            described.get("SubnetId", ""),
+            frozenset(ip_address(each["PrivateIpAddress"]) for each in private if each.get("Association")),
         )
 
     def _type_limits(self, instance_type: str) -> dict[int, int]:

@@ -107,7 +107,7 @@ class AWSReconciler:
         self._retained = {each.metadata.uid: self._retained_ips(each) async for each in paced(egresses)}
         for unused in set(self._addresses.owned).difference(*self._retained.values()):  # first, to make room
             await self._change(unused, None)
-        await self._assign_all(egresses)
+        await self._assign_all(egresses, [each for node in nodes.values() if (each := self._interface(node))])
         async for name, node in paced(list(nodes.items())):
             await self._publish_capacity(name, node)
 
@@ -126,7 +126,7 @@ class AWSReconciler:
                 ips.update([ip] if ip else self._retained.get(egress.metadata.uid, ()))
         return ips
 
-    async def _assign_all(self, egresses: Sequence[Egress]) -> None:
+    async def _assign_all(self, egresses: Sequence[Egress], interfaces: Sequence[Interface]) -> None:
         targets: dict[IPAddress, Interface] = {}
         waiting: list[IPAddress] = []
         async for egress in paced(egresses):
@@ -141,7 +141,7 @@ class AWSReconciler:
                         waiting.append(ip)
             refused = [ip for ip, each in results.items() if each.status != "True" and egress.spec.has_lists]
             await self._report(egress, _summarize(egress, results) if results else None, refused)
-        if await self._make_room(waiting, targets):
+        if await self._make_room(waiting, targets, interfaces):
             self._loop.trigger()
 
     async def _assign(self, ip: IPAddress, interface: Interface) -> Condition:
@@ -150,25 +150,38 @@ class AWSReconciler:
         message = f"{ip} is assigned to {interface.id} of instance {interface.instance}"
         return condition(CLOUD_IP_ASSIGNED, True, "Assigned", message)
 
-    async def _make_room(self, waiting: Sequence[IPAddress], targets: Mapping[IPAddress, Interface]) -> bool:
+    async def _make_room(
+        self,
+        waiting: Sequence[IPAddress],
+        targets: Mapping[IPAddress, Interface],
+        interfaces: Sequence[Interface],
+    ) -> bool:
         """Free a slot for one of the ``waiting`` addresses, and return whether one is free.
 
-        Releases at most one address, because the move that follows may free the slot for the next.
+        Removes at most one address, because the move that follows may free the slot for the next. A release
+        would disassociate an Elastic IP, so an address that has one is parked on one of ``interfaces``.
         """
         if any(targets[ip].free_slots(ip.version) > 0 for ip in waiting):
             return True
-        misplaced = [
-            other
+        misplaced = {
+            other: targets[ip]
             async for ip in paced(waiting)
             for other in self._addresses.owned_on(targets[ip], ip.version)
             if targets.get(other) is not targets[ip]
-        ]
-        if not misplaced:
+        }
+        spare = {each.subnet: each for each in interfaces if each.free_slots(4) > 0}
+        elastic = self._addresses.elastic
+        movable = [ip for ip, holder in misplaced.items() if ip not in elastic or holder.subnet in spare]
+        if not movable:
             return False
-        evicted = min(misplaced, key=lambda ip: (ip in targets, int(ip)))  # preferably one without a Node
-        if await self._change(evicted, None):
+        evicted = min(movable, key=lambda ip: (ip in targets, int(ip)))  # preferably one without a Node
+        refuge = spare[misplaced[evicted].subnet] if evicted in elastic else None
+        if await self._change(evicted, refuge):
             return False
-        logger.warning("Unassigned the Egress IP %s in EC2, because another Egress needs its slot", evicted)
+        outcome = f"moved to {refuge.id}" if refuge else "unassigned"
+        logger.warning(
+            "The Egress IP %s was %s in EC2, because another Egress needs its slot", evicted, outcome
+        )
         return True
 
     def _target(self, egress: Egress, address: Address, ip: IPAddress) -> Interface:
