@@ -72,6 +72,11 @@ def from_bytes(address: bytes) -> IPAddress:
     raise AddressError(f"an address has 4 or 16 bytes, not {len(address)}")
 
 
+def parse_ip(text: str) -> IPAddress:
+    """Parse an IP address. An IPv4-mapped address becomes IPv4. Raises AddressError."""
+    return from_bytes(to_bytes(text))
+
+
 def is_ipv4(address: bytes) -> bool:
     return len(address) == 4 or address.startswith(V4_MAPPED)
 

@@ -6,10 +6,9 @@ The result does not depend on which Nodes hold the addresses, so a failover does
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from apis.addresses import IPNetwork
+from apis.addresses import IPNetwork, parse_ip
 from apis.antrea.egresses import Address, Egress, EgressStatus
 from apis.egress_routes import Candidate, Destination, parse_destinations, ranked_routes
 
@@ -35,7 +34,7 @@ class Claim(NamedTuple):
             meta.name,
             parse_destinations(spec),
             spec.strict_enforcement,
-            frozenset(ip_address(each.ip).version for each in granted_addresses(egress)),
+            frozenset(parse_ip(each.ip).version for each in granted_addresses(egress)),
         )
 
     def candidate(self, version: int, usable: bool = True) -> Candidate:

@@ -41,6 +41,10 @@ def test_the_losses_are_those_of_the_oracle(egresses):
     assert find_losses(reversed(claims)) == expected
 
 
+def test_an_ipv4_mapped_address_counts_as_ipv4():
+    assert Claim.of(msgspec.convert({"spec": {"egressIP": "::ffff:a00:1"}}, Egress)).families == {4}
+
+
 def test_one_egress_per_family_is_no_overruling():
     assert find_losses([claim("a"), claim("b", family=6)]) == {}
 

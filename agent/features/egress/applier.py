@@ -149,6 +149,7 @@ class Applier:
                 self._reports |= reports(usage.node, one, decision, usage.places, all_nodes, local, refused)
         changed.clear()
         self._all_nodes = all_nodes
+        self.reporter.alive = all_nodes.members
         self.reporter.report(dict(self._reports))
 
     def _to_announce(self, decision: Decision) -> tuple[set[IPAddress], dict[str, str]]:

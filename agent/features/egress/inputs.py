@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import ipaddress
 from collections.abc import Iterable
 
 import msgspec
@@ -144,7 +143,7 @@ def read_pool(raw: bytes | msgspec.Raw) -> Pool:
     info = spec.subnet_info
     if info is None:
         return Pool(selector, None)
-    gateway = ipaddress.ip_address(info.gateway)
+    gateway = parse_ip(info.gateway)
     if not 0 <= info.prefix_length <= gateway.max_prefixlen:
         raise ValueError(f"spec.subnetInfo.prefixLength is {info.prefix_length}, which {gateway} cannot have")
     return Pool(selector, Subnet(gateway, info.prefix_length, info.vlan))

@@ -9,15 +9,15 @@ Egress, ExternalIPPool, Node, gossip ─▶ placement of IPs on Nodes
 from __future__ import annotations
 
 import functools
-import ipaddress
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
 
 from agent.net.model import IPAddress, IPNetwork, PodInterface
+from apis import addresses
 
-parse_ip = functools.lru_cache(16384)(ipaddress.ip_address)
+parse_ip = functools.lru_cache(16384)(addresses.parse_ip)
 
 
 class Subnet(msgspec.Struct, frozen=True):

@@ -5,24 +5,24 @@ statuses are not written. Patches carry a resourceVersion, which protects other 
 IPAllocated.
 
 During a partition, two Nodes may both claim an IP. Each rewrites an overwritten status after a delay, which
-is much shorter on the majority side, so that side prevails.
+is much shorter on the majority side, so that side prevails. A static IP can be on two live Nodes for good, so
+there the last writer prevails.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from ipaddress import ip_address
 from typing import Any
 
 import msgspec
 
 from agent.features.egress.inputs import Egress, by_address
-from agent.features.egress.model import changed_keys
+from agent.features.egress.model import changed_keys, parse_ip
 from agent.net.model import IPAddress
 from apis.antrea.egresses import Address, Assignment, EgressStatus
 from apis.kubernetes.meta import Condition
@@ -180,11 +180,13 @@ class Reporter:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the reporter. ``sees_majority`` returns whether gossip shows most Nodes as alive."""
+        self.alive: Collection[str] = ()  # the live Nodes; set it before ``report``
         self._client = client
         self._hears_most = sees_majority
         self._clock = clock
         self._said: dict[str, tuple[Report, float]] = {}  # what was written last, and when
         self._refused: dict[str, _Refusal] = {}
+        self._yielded: dict[str, str] = {}  # the other Node that has a static IP and keeps its status
         self._node = node
         self._egresses = egresses
         self._reports: Mapping[str, Report] = {}
@@ -208,7 +210,7 @@ class Reporter:
     def report(self, reports: Mapping[str, Report]) -> None:
         """Replace the statuses that this agent should write, by ``Egress.key``."""
         before, self._reports = self._reports, {key: self._with_rival(each) for key, each in reports.items()}
-        self._unchecked |= dict.fromkeys(changed_keys(before, self._reports))
+        self._unchecked |= dict.fromkeys((*changed_keys(before, self._reports), *self._yielded))
         self._loop.trigger()
 
     def report_conflicts(self, rivals: Mapping[IPAddress, str]) -> None:
@@ -217,7 +219,7 @@ class Reporter:
         self.report(self._reports)
 
     def _with_rival(self, report: Report) -> Report:
-        rival = self._rivals.get(ip_address(report.ip), "") if self._rivals and report.ip else ""
+        rival = self._rivals.get(parse_ip(report.ip), "") if self._rivals and report.ip else ""
         return report if rival == report.rival else replace(report, rival=rival)
 
     def event(self, egress: Egress, *, assigned: bool) -> None:
@@ -235,6 +237,10 @@ class Reporter:
     def connections_lost(self, egress: Egress, message: str) -> None:
         """Queue a warning that the Egress's IP has moved without some of its connections."""
         self.warn(egress, "HandoverIncomplete", message)
+
+    def move_delayed(self, egress: Egress, message: str) -> None:
+        """Queue a warning that the Egress's IP cannot move, because of another Node's agent."""
+        self.warn(egress, "HandoverDelayed", f"{message}; check that Node's agent with antctl status")
 
     def warn(self, egress: Egress, reason: str, message: str) -> None:
         logger.warning("Egress %s: %s", egress.name, message)
@@ -268,6 +274,25 @@ class Reporter:
             return 0.0
         return max(0.0, when + (INSIST if self._hears_most() else DOUBT) - self._clock())
 
+    def _yields(self, name: str, report: Report, egress: Egress) -> bool:
+        """Return whether another live Node has overwritten this report of a static IP, and warn once."""
+        said, _ = self._said.get(name, (None, 0.0))
+        other = egress.holder
+        if (
+            report.managed
+            or not report.node
+            or said != report
+            or other == self._node
+            or other not in self.alive
+        ):
+            self._yielded.pop(name, None)
+            return False
+        if self._yielded.get(name) != other:
+            self._yielded[name] = other
+            message = f"{report.ip} is on Node {self._node} and on Node {other}; remove it from one of them"
+            self.warn(egress, "DuplicateIP", message)
+        return True
+
     def _patience(self) -> float | None:
         """Return the seconds until the next retry, if any. Never 0, because the watch may lag."""
         tried = self._reports.keys() & self._unchecked.keys() & {*self._said, *self._refused}
@@ -279,13 +304,14 @@ class Reporter:
 
         A rejected status does not delay the others.
         """
-        for kept in (self._written, self._said, self._refused):
+        for kept in (self._written, self._said, self._refused, self._yielded):
             for name in kept.keys() - self._reports.keys():
                 del kept[name]
         async for name in paced(list(self._unchecked)):
             report, egress = self._reports.get(name), self._egress(name)
             if report is None or egress is None or report.is_in(egress.status):
                 del self._unchecked[name]
+                self._yielded.pop(name, None)
                 continue
             if self._written.get(name) == egress.version:
                 continue
@@ -293,6 +319,9 @@ class Reporter:
                 continue  # the IP has changed; a new report will follow
             if report.instead_of not in (None, egress.holder):
                 continue  # another node has the address by now
+            if self._yields(name, report, egress):
+                del self._unchecked[name]
+                continue
             if self._pause(name, report):
                 continue
             try:

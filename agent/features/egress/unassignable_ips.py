@@ -13,7 +13,7 @@ import msgspec
 
 from agent.core.nodes.annotation import annotate_node
 from agent.core.nodes.objects import REFUSED_ANNOTATION, NodeFacts
-from agent.features.egress.model import Subnet
+from agent.features.egress.model import Subnet, parse_ip
 from agent.features.egress.parts import HostAddresses
 from agent.net.model import IPAddress
 from client.errors import ApiError, ConnectionFailed
@@ -38,7 +38,7 @@ class Refused:
     def by(self, text: str, node: str) -> str:
         """Return why ``node`` failed to assign the IP, or "" if it has reported no failure."""
         found = self._by_node.get(node)
-        return found.get(str(ip_address(text)), "") if found else ""
+        return found.get(str(parse_ip(text)), "") if found else ""
 
     def of(self, node: str) -> Mapping[str, str]:
         return self._by_node.get(node, {})

@@ -9,6 +9,7 @@ import msgspec
 
 from antctl.ui.cluster import words
 from antctl.ui.cluster.mirror import Cluster
+from apis.addresses import AddressError, parse_ip
 from apis.antrea.egresses import Egress, EgressStatus
 
 
@@ -90,7 +91,10 @@ def _of_egress(cluster: Cluster, egress: Egress) -> Iterator[Holder]:
 
 
 def _family(ip: str) -> str:
-    return "IPv6" if ":" in ip else "IPv4"
+    try:
+        return f"IPv{parse_ip(ip).version}"
+    except AddressError:  # it has no IP yet
+        return "IPv4"
 
 
 def _why_none(cluster: Cluster, name: str) -> str:

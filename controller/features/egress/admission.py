@@ -9,7 +9,7 @@ from contextlib import suppress
 import msgspec
 from msgspec import MsgspecError
 
-from apis.addresses import IPNetwork, parse_cidr
+from apis.addresses import IPAddress, IPNetwork, parse_cidr
 from apis.antrea import egresses
 from apis.antrea.egresses import MAX_ADDRESSES, MAX_CIDRS, Address
 from apis.gojson import unmarshal
@@ -119,6 +119,8 @@ class EgressRules:
     def _warnings(self, spec: EgressSpec) -> Iterator[str]:
         if spec.selects_no_pods:
             yield SELECTS_NO_PODS
+        if (ip := parsed(spec.egress_ip or "")) and (problem := _ip_problem(spec.egress_ip or "", ip)):
+            yield f"spec.egressIP: {problem}"  # only the lists refuse it, because releases accepted it here
         first_index: dict[int, int] = {}  # by IP version
         for index, block in enumerate(spec.destinations or ()):
             with suppress(ValueError):
@@ -182,11 +184,17 @@ def _list_errors(spec: EgressSpec) -> Iterator[str]:
             yield f"{field}: {text!r} is not an IP address; correct it"
         elif text and ip in seen:
             yield f"{field}: {ip} is a duplicate; list each IP once"
-        elif ip and ip.version == 4 and ":" in text:
-            yield f"{field}: {text} is an IPv4-mapped IPv6 address; write it as {ip}"
-        elif ip and (ip.is_unspecified or ip.is_multicast or ip.is_loopback):
-            yield f"{field}: {ip} cannot be a source address; use a unicast address of your network"
+        elif ip and (problem := _ip_problem(text, ip)):
+            yield f"{field}: {problem}"
         seen.add(ip)
+
+
+def _ip_problem(text: str, ip: IPAddress) -> str | None:
+    if ip.version == 4 and ":" in text:
+        return f"{text} is an IPv4-mapped IPv6 address; write it as {ip}"
+    if ip.is_unspecified or ip.is_multicast or ip.is_loopback:
+        return f"{ip} cannot be a source address; use a unicast address of your network"
+    return None
 
 
 def _destination_errors(blocks: list[IPBlock]) -> Iterator[str]:

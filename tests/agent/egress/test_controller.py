@@ -57,6 +57,19 @@ async def test_an_egress_of_a_pool() -> None:
     ]  # the first look, and the change
 
 
+async def test_an_ipv4_mapped_address_works_as_ipv4() -> None:
+    world = await world_with({**POOLED, "egressIP": "::ffff:101:101"})
+    assert world.leaves() == ["1.1.1.1"] * 3
+    [node] = world.holders("1.1.1.1")
+    assert world.status("e") == f"::ffff:101:101 {node} Assigned"
+
+
+async def test_an_ipv4_mapped_address_of_a_node_is_not_assigned() -> None:
+    world = await world_with({**POOLED, "egressIP": "::ffff:c000:202"})
+    assert world.status("e") == "AssignmentError"
+    assert not any(host.links for host in world.hosts.values())
+
+
 async def test_the_address_comes_when_everything_is_ready_for_its_packets() -> None:
     world = await world_with()
     host = world.hosts["node1"]

@@ -23,6 +23,7 @@ class Api:
     def __init__(self) -> None:
         self.tables: list[Informer[Egress]] = []
         self.writers: list[str] = []
+        self.events: list[str] = []
         self.document: dict[str, Any] = {"metadata": {"name": "e", "resourceVersion": "1"}}
 
     async def table(self) -> Informer[Egress]:
@@ -45,6 +46,9 @@ class Api:
             "status": patch["status"],
         }
         await self.change()
+
+    async def create(self, path: str, event: Any) -> None:
+        self.events.append(event["note"])
 
     async def change(self) -> None:
         for table in self.tables:
@@ -88,6 +92,27 @@ async def test_who_hears_of_most_nodes_has_the_last_word() -> None:
                 await calm()
         assert api.writers[-1] == "many"
         assert len(api.writers) < 25
+
+
+async def test_a_static_ip_on_two_live_nodes_is_written_once_by_each() -> None:
+    api, clock = Api(), [0.0]
+    async with reporting(api, "n1", True, clock) as first, reporting(api, "n2", True, clock) as second:
+
+        async def report_repeatedly(**reporters: Reporter) -> None:
+            for _ in range(5):
+                clock[0] += status.DOUBT
+                for node, reporter in reporters.items():
+                    reporter.alive = set(reporters)
+                    reporter.report({"e": Report(node, "1.1.1.1")})
+                    await calm()
+
+        await report_repeatedly(n1=first, n2=second)
+        assert api.writers == ["n1", "n2"]
+        assert api.events == ["1.1.1.1 is on Node n1 and on Node n2; remove it from one of them"]
+
+        second.report({})
+        await report_repeatedly(n1=first)
+        assert api.writers == ["n1", "n2", "n1"]
 
 
 async def test_what_is_new_is_written_at_once() -> None:

@@ -55,6 +55,8 @@ def test_pools() -> None:
     info = {"gateway": "2001:db8::1", "prefixLength": 64}
     found = pool(nodeSelector={"matchLabels": {"a": "b"}}, subnetInfo=info)
     assert (str(found.selector), found.subnet) == ("a=b", Subnet(ip_address("2001:db8::1"), 64, 0))
+    mapped = pool(nodeSelector={}, subnetInfo={"gateway": "::ffff:a00:1", "prefixLength": 24})
+    assert mapped.subnet == Subnet(ip_address("10.0.0.1"), 24, 0)
     with pytest.raises(ValueError, match="operator"):
         pool(nodeSelector={"matchExpressions": [{"key": "a", "operator": "Near"}]})
 

@@ -119,3 +119,14 @@ async def test_a_destination_family_without_an_address_gets_one_warning(addresse
     [warning] = verdict["warnings"]
     assert verdict["allowed"]
     assert warning.startswith("spec.destinations[1].cidr is IPv6, but the Egress can have no IPv6 address")
+
+
+@pytest.mark.parametrize(
+    ("ip", "warning"), [("::ffff:a00:1", f"write it as {A}"), ("224.0.0.1", "cannot be a source address")]
+)
+async def test_an_ip_that_the_lists_refuse_gets_a_warning_in_the_singular_field(
+    ip: str, warning: str
+) -> None:
+    verdict = await review({"egressIP": ip})
+    assert verdict["allowed"]
+    assert warning in verdict["warnings"][0]
