@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
+from agent.features.egress.handover.copies import Copies
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, GROUP_EVENTS
 from lab import apply, pods
 from lab.addressing import OUTSIDE
@@ -40,6 +41,26 @@ def deliver(sender: socket.socket, receiver: socket.socket) -> None:
                 assert received, f"{receiver} was closed"
             return
     raise AssertionError(f"nothing arrives from {sender}")
+
+
+@contextmanager
+def keeping_busy(pairs: Sequence[Pair]) -> Iterator[None]:
+    """Exchange messages on the connections throughout the context, and fail if one of them breaks."""
+    done = threading.Event()
+
+    def exchange() -> None:
+        while not done.wait(0.05):
+            for client, server in list(pairs):
+                deliver(server, client)
+                deliver(client, server)
+
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(exchange)
+        try:
+            yield
+        finally:
+            done.set()
+        running.result()
 
 
 class MovingEgress(ExitStack):
@@ -95,28 +116,39 @@ class MovingEgress(ExitStack):
     def owners(self) -> set[str]:
         return {self.get(EGRESSES.path(name)).get("status", {}).get("egressNode") for name in self.egresses}
 
+    def holders(self) -> set[str]:
+        """Return the nodes whose kernel has one of the addresses."""
+
+        def has_one(node: str) -> bool:
+            assigned = self.lab.run_on_node(node, ["ip", "-o", "address"], TIMEOUT).stdout
+            return any(f" {ip}/" in assigned for ip in self.addresses)
+
+        return set(filter(has_one, self.lab.directory.nodes()))
+
     def wait_at(self, node: str) -> None:
         """Wait until only this node has the addresses, and it has finished the handover."""
-
-        def has_released(other: str) -> bool:
-            assigned = self.lab.run_on_node(other, ["ip", "-o", "address"], TIMEOUT).stdout
-            return not any(f" {ip}/" in assigned for ip in self.addresses)
-
         wait_until(lambda: self.owners() == {node}, timeout=120)
-        wait_until(
-            lambda: all(has_released(other) for other in self.lab.directory.nodes() if other != node),
-            timeout=120,
-        )
+        wait_until(lambda: self.holders() <= {node}, timeout=120)
         wait_until(
             lambda: "handover" not in self.lab.run_on_node(node, ["nft", "list tables"], TIMEOUT).stdout,
             timeout=120,
         )
 
-    def warnings(self) -> list[str]:
+    def is_copied(self, standby: str, pairs: Sequence[Pair]) -> bool:
+        """Return whether the standby of the only address has stored these connections."""
+        (address,) = self.addresses
+        copies = Copies(self.lab.directory.node(standby).run / "egress-connections")
+        copied = {
+            (each.destination_port, each.egress_port) for each in copies.take(socket.inet_aton(address))
+        }
+        servers = [end for pair in pairs for end in pair if end.getpeername()[0] == address]
+        return copied >= {(end.getsockname()[1], end.getpeername()[1]) for end in servers}
+
+    def warnings(self, reason: str = "HandoverIncomplete") -> list[str]:
         return [
             event["note"]
             for event in self.get(GROUP_EVENTS.path())["items"]
-            if event["reason"] == "HandoverIncomplete" and event["regarding"]["name"] in self.egresses
+            if event["reason"] == reason and event["regarding"]["name"] in self.egresses
         ]
 
     def connect(self, *kinds: int) -> list[Pair]:
@@ -154,27 +186,10 @@ class MovingEgress(ExitStack):
     def connections_survive(self) -> Iterator[None]:
         """Assert that busy and idle connections outlive the context, whichever side sends first."""
         busy, pod_first, server_first, closing = *(self.connect() for _ in range(3)), self.connect(TCP)
-        done = threading.Event()
-
-        def exchange() -> None:
-            for client, server in busy:
-                deliver(server, client)
-                deliver(client, server)
-
-        def keep_busy() -> None:
-            while not done.wait(0.05):
-                exchange()
-
-        with ThreadPoolExecutor() as pool:
-            running = pool.submit(keep_busy)
-            try:
-                yield
-            finally:
-                done.set()
-            running.result()
+        with keeping_busy(busy):
+            yield
         assert self.warnings() == []
-        exchange()
-        for first, second in (*pod_first, *map(reversed, server_first)):
+        for first, second in (*map(reversed, busy), *pod_first, *map(reversed, server_first)):
             deliver(first, second)
             deliver(second, first)
         for client, server in closing:

@@ -10,7 +10,7 @@ import struct
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 from types import MappingProxyType
 from typing import Any
@@ -31,7 +31,7 @@ from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.egress_lists import SCENARIOS, ListedEgress, assert_connections_keep_their_address, exchange
-from tests.e2e.handover import TCP, MovingEgress, deliver
+from tests.e2e.handover import TCP, MovingEgress, deliver, keeping_busy
 from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
@@ -271,25 +271,85 @@ def test_a_node_without_nat_state_delays_resets(lab: Lab) -> None:
 
 
 @pytest.mark.timeout(600)
-def test_an_address_moves_although_its_old_agent_is_killed(lab: Lab) -> None:
-    def is_requested() -> bool:
-        return bool(lab.run_on_node("node-2", ["ss", "-Htn", "dst", "172.31.0.1:10351"]).stdout)
-
-    with MovingEgress(lab, "killed", ["172.31.0.151"]) as egress:
+@pytest.mark.parametrize(
+    ("node", "fault", "address"),
+    [
+        ("node-1", "hangs", "172.31.0.151"),
+        ("node-2", "hangs", "172.31.0.152"),
+        ("node-1", "restarts", "172.31.0.153"),
+        pytest.param("node-2", "restarts", "172.31.0.155", marks=pytest.mark.soak),
+    ],
+)
+def test_a_move_waits_for_an_agent_that_does_not_respond(
+    lab: Lab, node: str, fault: str, address: str
+) -> None:
+    agent = f"{node}/antrea-agent"
+    with MovingEgress(lab, f"{fault}-{node}", [address]) as egress:
         egress.create("node-1")
-        lab.kill("node-1/antrea-agent", "SIGSTOP")
+        pairs = egress.connect(TCP)
+        with keeping_busy(pairs):
+            with ExitStack() as repair:
+                if fault == "hangs":
+                    lab.kill(agent, "SIGSTOP")
+                    repair.callback(lab.kill, agent, "SIGCONT")
+                else:
+                    lab.stop_process(agent, 0.0)
+                    repair.callback(lab.start_process, agent)
+                egress.select("node-2")
+                (warning,) = wait_until(lambda: egress.warnings("HandoverDelayed"), timeout=120)
+                assert warning.startswith(f"Node {node} ")
+                assert egress.holders() == {"node-1"}
+                pairs += egress.connect(TCP)
+            egress.wait_at("node-2")
+        exchange(map(reversed, pairs))
+
+
+@pytest.mark.timeout(600)
+def test_a_cordoned_node_keeps_its_address_if_the_next_agent_hangs(lab: Lab) -> None:
+    address = "172.31.0.156"
+    home, successor, _ = Ring.of(NODES).walk(address)
+    with MovingEgress(lab, "no-successor", [address]) as egress:
+        egress.create(home)
+        egress.select(home, successor)
+        lab.kill(f"{successor}/antrea-agent", "SIGSTOP")
+        egress.callback(egress.call, lambda client: bring_back(lab, client, home))
+        try:
+            egress.call(lambda client: drain(lab, client, home))
+            assert egress.holders() == {home}
+            egress.connect(TCP)
+        finally:
+            lab.kill(f"{successor}/antrea-agent", "SIGCONT")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.soak("test_a_move_waits_for_an_agent_that_does_not_respond")
+def test_an_address_moves_although_its_old_agent_stays_down(lab: Lab) -> None:
+    with MovingEgress(lab, "killed", ["172.31.0.157"]) as egress:
+        egress.create("node-1")
+        lab.stop_process("node-1/antrea-agent", 0.0)
         try:
             egress.select("node-2")
-            wait_until(is_requested, timeout=120)
-        finally:
-            lab.stop_process("node-1/antrea-agent", 0.0)
-        try:
-            wait_until(egress.warnings, timeout=120)
+            wait_until(egress.warnings, timeout=180)
         finally:
             lab.start_process("node-1/antrea-agent")
         egress.wait_at("node-2")
         assert egress.warnings()[0].startswith("No connections were received from Node node-1: ")
         egress.connect()
+
+
+@pytest.mark.timeout(600)
+def test_connections_survive_a_reboot_that_is_shorter_than_the_failure_timeout(lab: Lab) -> None:
+    address = "172.31.0.158"
+    home, standby, _ = Ring.of(NODES).walk(address)
+    with MovingEgress(lab, "rebooted", [address]) as egress:
+        egress.create(home)
+        egress.select(home, standby)
+        egress.pods = [pod for pod in egress.pods if pod.node != home]
+        pairs = egress.connect(TCP)
+        wait_until(lambda: egress.is_copied(standby, pairs), timeout=120)
+        lab.reboot(home)
+        wait_until(egress.holders, equals={home}, timeout=120)
+        exchange(map(reversed, pairs))
 
 
 async def is_at(client: RestClient, nodes: Sequence[str], egress: str = "web") -> bool:

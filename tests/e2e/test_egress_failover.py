@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,14 +11,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.features.egress.handover.copies import Copies
 from agent.features.egress.ring import Ring
 from client.errors import ApiError
 from client.rest import RestClient
 from lab import apply, pods
 from lab.handle import Lab
 from tests.e2e import egress_lists
-from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver
+from tests.e2e.handover import TCP, UDP, MovingEgress, Pair, deliver, keeping_busy
 from tests.e2e.test_egress import API, NODES, Outside, bring_back, drain, is_at, owner, pool_and_egress
 from tests.support import release
 from tests.support.lab import command, running_lab
@@ -144,27 +142,22 @@ def test_a_lost_zone_disturbs_only_the_connections_of_its_address(lab: Lab) -> N
         assert set(outside.seen(egress.pods[0])) <= set(egress.addresses)
 
 
+def exchange(pairs: Sequence[Pair]) -> None:
+    for first, second in pairs:
+        deliver(first, second)
+        deliver(second, first)
+
+
+def both_orders(egress: MovingEgress, *kinds: int) -> list[Pair]:
+    """Open connections on which the Pod sends first, and others on which the server does."""
+    return egress.connect(*kinds) + [(server, client) for client, server in egress.connect(*kinds)]
+
+
 @pytest.mark.parametrize(("fault", "address"), [("frozen", "172.31.0.153"), ("killed", "172.31.0.155")])
 def test_connections_survive_a_cut_link_and_the_return(lab: Lab, fault: str, address: str) -> None:
     """The standby's agent has the fault when the owner's link fails, and again when it returns."""
     home, standby, _ = Ring.of(NODES).walk(address)
     agent = f"{standby}/antrea-agent"
-
-    def exchange(pairs: Sequence[Pair]) -> None:
-        for first, second in pairs:
-            deliver(first, second)
-            deliver(second, first)
-
-    def both_orders(*kinds: int) -> list[Pair]:
-        return egress.connect(*kinds) + [(server, client) for client, server in egress.connect(*kinds)]
-
-    def is_copied(pairs: Sequence[Pair]) -> bool:
-        copies = Copies(lab.directory.node(standby).run / "egress-connections")
-        copied = {
-            (each.destination_port, each.egress_port) for each in copies.take(socket.inet_aton(address))
-        }
-        servers = [end for pair in pairs for end in pair if end.getpeername()[0] == address]
-        return copied >= {(end.getsockname()[1], end.getpeername()[1]) for end in servers}
 
     def without_agent() -> ExitStack:
         repair = ExitStack()
@@ -180,17 +173,19 @@ def test_connections_survive_a_cut_link_and_the_return(lab: Lab, fault: str, add
         egress.create(home)
         egress.select(home, standby)
         egress.callback(lambda: asyncio.run(cable(lab, home, "up")))
-        idle = both_orders(TCP)
+        idle = both_orders(egress, TCP)
         egress.pods = [pod for pod in egress.pods if pod.node != home]
-        old = both_orders(TCP)
-        datagrams = both_orders(UDP) if fault == "frozen" else []  # they could expire during a slow restart
-        wait_until(lambda: exchange(datagrams) or is_copied(idle + old + datagrams), timeout=120)
+        old = both_orders(egress, TCP)
+        datagrams = both_orders(egress, UDP) if fault == "frozen" else []  # a slow restart could expire them
+        wait_until(
+            lambda: exchange(datagrams) or egress.is_copied(standby, idle + old + datagrams), timeout=120
+        )
 
         with without_agent():
             asyncio.run(cable(lab, home, "down"))
         wait_until(lambda: egress.owners() == {standby}, timeout=120)
         exchange(datagrams + old)
-        new = both_orders(TCP)
+        new = both_orders(egress, TCP)
 
         with without_agent():
             asyncio.run(cable(lab, home, "up"))
@@ -199,6 +194,33 @@ def test_connections_survive_a_cut_link_and_the_return(lab: Lab, fault: str, add
                 server.sendall(bytes(8))
         egress.wait_at(home)
         exchange(old + new + idle)
+
+
+@pytest.mark.parametrize(("fault", "address"), [("power-off", "172.31.0.156"), ("reboot", "172.31.0.157")])
+def test_connections_survive_when_the_node_with_their_address_loses_power(
+    lab: Lab, fault: str, address: str
+) -> None:
+    home, standby, _ = Ring.of(NODES).walk(address)
+    with MovingEgress(lab, fault, [address]) as egress:
+        egress.create(home)
+        egress.select(home, standby)
+        egress.pods = [pod for pod in egress.pods if pod.node != home]
+        pairs, idle = both_orders(egress, TCP), both_orders(egress, TCP)
+        wait_until(lambda: egress.is_copied(standby, pairs + idle), timeout=120)
+
+        with keeping_busy(pairs):
+            if fault == "reboot":
+                lab.reboot(home)
+            else:
+                lab.power_off(home)
+                try:
+                    wait_until(lambda: egress.owners() == {standby}, timeout=120)
+                    idle += both_orders(egress, TCP)
+                finally:
+                    lab.power_on(home)
+            wait_until(lambda: asyncio.run(all_alive(lab, home)), timeout=120)
+            egress.wait_at(home)
+        exchange(pairs + idle)
 
 
 @pytest.mark.skipif(release.why_not() is not None, reason=release.why_not() or "")

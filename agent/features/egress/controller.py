@@ -27,9 +27,12 @@ from agent.features.egress.usage import Usage
 from agent.host.gateway import LinkNotFound
 from agent.host.nft import NftError
 from agent.net.model import IPAddress
+from runtime import log
 from runtime.pace import run_steps
 from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
+
+logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between unconditional checks of the host
 _EXPECTED = (DatabaseError, LinkNotFound, NftError, OSError, ProgrammerError)
@@ -63,6 +66,8 @@ class EgressReconciler:
         self._answered = -1  # number of changes reconciled
         self._handover.on_change = self._replan
         self._handover.on_loss = lambda egress, message: applier.reporter.connections_lost(egress, message)
+        self._handover.on_delay = lambda egress, message: applier.reporter.move_delayed(egress, message)
+        self._handover.tunnels_follow_placement = applier.datapath.carry is not None
         for source in (placer.pools, self._host):
             source.on_change(self._replan)
         resolver.on_change(self.wake)
@@ -207,7 +212,7 @@ class EgressReconciler:
 
     async def hand_over(self, leave: Callable[[], Awaitable[None]]) -> None:
         """Leave gossip by calling ``leave``, then hand over the IPs that other Nodes can take, so that no
-        IP is assigned twice. The other IPs stay.
+        IP is assigned twice. The other IPs stay. A cordoned Node keeps all if a next owner's agent hangs.
         """
         placer, resolver, addresses = self._placer, self._resolver, self._resolver.addresses
         mine = placer.places if self.synced.is_set() else {}
@@ -216,6 +221,12 @@ class EgressReconciler:
         await run_steps(resolver.read_changes())
         theirs = await placer.place(addresses, resolver.generation, others)
         places = {key: theirs[key] if theirs[key].node else own for key, own in mine.items() if key in theirs}
+        node = placer.pools.nodes.get(self.node)
+        heirs = {places[key].node for key in self._applier.done.decision.here if key in places} - {self.node}
+        if node is not None and not node.leaving and not await self._handover.all_respond(heirs - {""}):
+            logger.warning("Keeping the Egress IPs of this cordoned Node: a next owner does not respond")
+            return
+        self._handover.stopping = True
         # Without an offer, the next owners would treat the departure as a failure and take the IPs at once.
         placer.plan(addresses, places, others)
         await self._handover.wait_offered()

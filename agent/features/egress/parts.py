@@ -88,10 +88,13 @@ class Handover:
     def __init__(self) -> None:
         self.departing: Collection[IPAddress] = ()  # placed elsewhere, but still served by this Node
         self.withdrawn: Collection[IPAddress] = ()  # those that BGP must no longer advertise
+        self.stopping = False  # the agent is about to exit, and can keep no departing IP
         self.standbys: Mapping[str, str] | None = None  # by Egress.key; set by the controller once known
         self.sees_majority: Callable[[], bool] = lambda: False
         self.on_change: Callable[[], None] = lambda: None  # requests another ``plan``
         self.on_loss: Callable[[Egress, str], None] = lambda egress, message: None
+        self.on_delay: Callable[[Egress, str], None] = lambda egress, message: None
+        self.tunnels_follow_placement = False  # other Nodes send to an IP's next Node before it has the IP
 
     def plan(
         self, egresses: Sequence[Egress], places: Mapping[str, Placement], rings: Mapping[str, Ring]
@@ -115,6 +118,10 @@ class Handover:
 
     async def run(self) -> None:
         """Copy the connections of the IPs that this Node would take over, until cancelled."""
+
+    async def all_respond(self, nodes: Collection[str]) -> bool:
+        """Return whether the agents of these Nodes respond, and so can take IPs."""
+        return True
 
     async def wait_offered(self) -> None:
         """Wait until the next owners of the departing IPs have been notified, or found unreachable."""

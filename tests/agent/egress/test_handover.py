@@ -174,6 +174,31 @@ async def test_old_owner_releases_the_ip_after_15_seconds_if_the_peer_stalls(hos
 
 
 @pytest.mark.lab
+@pytest.mark.usefixtures("virtual_time")
+async def test_old_owner_keeps_the_ip_until_another_node_has_it(host: Namespace) -> None:
+    move, delays, taken = Departure(IP, "new"), [], False
+    sender = Sender(stalled, ResetGuard(6081), lambda: None, print, bgp=False)
+    sender.may_keep, sender.report_delay = lambda ip: not taken, lambda ip, note: delays.append(note)
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(sender.run("new", [move]))
+        await asyncio.sleep(10 * protocol.MOVE_TIMEOUT)
+        held, taken = move.held, True
+    assert (held, move.held) == (True, False)
+    assert delays == [f"Node new has not taken {IP}, so it stays where it is"]
+
+
+@pytest.mark.lab
+def test_old_owner_releases_the_ip_to_an_agent_without_the_handover(host: Namespace) -> None:
+    async def closes(peer: str, data: bytes) -> None:
+        return None
+
+    move = Departure(IP, "new")
+    sender = Sender(closes, ResetGuard(6081), lambda: None, print, bgp=False, may_keep=lambda ip: True)
+    run(sender.run("new", [move]))
+    assert not move.held
+
+
+@pytest.mark.lab
 def test_connections_are_sent_in_pages_and_again_only_if_they_change(
     host: Namespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -329,6 +354,8 @@ async def test_requests_need_the_key_and_the_address_of_a_node() -> None:
         assert await cluster["node-1"].request("node-2", b"") is None  # no handler, like an older agent
         assert await cluster["node-3"].request("node-1", b"") is None
         assert await cluster["node-2"].request("node-4", b"") is None  # it would accept plaintext, too
+        responding = [await cluster["node-2"].responds(f"node-{number}") for number in (1, 3, 4, 5)]
+        assert responding == [True, False, True, False]
         cluster["node-1"].set_peers({})
         assert await cluster["node-2"].request("node-1", b"") is None
 

@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from agent.features.egress.hostips import HostAddresses
 from agent.features.egress.inputs import Egress
 from agent.features.egress.memberlist.client import Memberlist
 from agent.features.egress.memberlist.messages import UNREADABLE, Malformed
+from agent.features.egress.memberlist.timing import AWAY
 from agent.features.egress.parts import Handover
 from agent.features.egress.placement import Placement
 from agent.features.egress.pools import Nodes
@@ -60,7 +62,16 @@ class Coordinator(Handover):
         self._snapshot = Snapshot()
         self._standby = Standby(node, gossip.request, Copies(copies))
         self._guard = ResetGuard(tunnel_port)
-        self._sender = Sender(gossip.request, self._guard, self._changed, self._report_loss, node.bgp)
+        self._sender = Sender(
+            gossip.request,
+            self._guard,
+            self._changed,
+            self._report_loss,
+            node.bgp,
+            gossip.responds,
+            self._may_keep,
+            self._report_delay,
+        )
         self._departures: dict[IPAddress, Departure] = {}
         self._arrivals: dict[IPAddress, Arrival] = {}
         self._running: set[Departure | Arrival] = set()
@@ -70,6 +81,7 @@ class Coordinator(Handover):
         self._assigned: Collection[IPAddress] = ()
         self._isolated: set[IPAddress] = set()  # assigned IPs that this Node has served in a minority
         self._progress = asyncio.Event()  # replaced after each change
+        self._has_applied = False  # until then, ``_assigned`` is unknown
         self._unapplied = False  # whether a move has advanced since the last ``plan``
         gossip.serve(self._respond)
 
@@ -84,8 +96,10 @@ class Coordinator(Handover):
                 and self._owners.get(ip) != self._node.name
             ):
                 self._owners[ip], self._egresses[ip] = place.node, egress
-        if not previous:  # before a restart, this Node may have substituted for an owner that is back now
-            self._assigned = {*self._assigned, *(self._host.local & self._standby_ips(self._node.name))}
+        if not previous:  # IPs that this Node served before a restart may have another owner by now
+            served = {ip for ip, egress in self._egresses.items() if egress.holder == self._node.name}
+            served |= self._standby_ips(self._node.name)
+            self._assigned = {*self._assigned, *(self._host.local & served)}
         self._track_isolation()
         self._drop_obsolete_moves()
         self._start_departures()
@@ -104,6 +118,8 @@ class Coordinator(Handover):
 
     async def restore(self, ips: Collection[IPAddress]) -> None:
         if new := [ip for ip in ips if ip not in self._host.local and not self.has_imported(ip)]:
+            if not self._has_applied:
+                await self._recover(new)
             await self._standby.restore(new, list((self._nodes.known or {}).values()))
 
     def guard_chains(self, ips: Collection[IPAddress]) -> str:
@@ -111,7 +127,7 @@ class Coordinator(Handover):
         return failover_chains(pooled, self._node.gateway_name, self._tunnel_port)
 
     def applied(self, assigned: Collection[IPAddress]) -> None:
-        self._assigned = assigned
+        self._assigned, self._has_applied = assigned, True
         self._update_standby()
         for ip, arrival in self._arrivals.items():
             if ip in assigned:
@@ -124,6 +140,9 @@ class Coordinator(Handover):
     def has_imported(self, ip: IPAddress) -> bool:
         return ip in self._arrivals and self._arrivals[ip].flushed
 
+    async def all_respond(self, nodes: Collection[str]) -> bool:
+        return all(await asyncio.gather(*map(self._gossip.responds, nodes)))
+
     async def wait_offered(self) -> None:
         for move in list(self._departures.values()):
             await move.offered.wait()
@@ -131,6 +150,16 @@ class Coordinator(Handover):
     async def next_step(self) -> bool:
         await self._wait_until(lambda: self._unapplied or self._running.isdisjoint(self._departures.values()))
         return self._unapplied
+
+    async def _recover(self, ips: Collection[IPAddress]) -> None:
+        """Fetch the standbys' copies of the IPs that this Node lost in a reboot too short for a failover."""
+        by_standby = defaultdict(list)
+        for ip in ips:
+            egress = self._egresses[ip]
+            standby = (self.standbys or {}).get(egress.key)
+            if standby and egress.holder == self._node.name:
+                by_standby[standby].append(ip)
+        await asyncio.gather(*(self._standby.recover(*each) for each in by_standby.items()))
 
     def _track_isolation(self) -> None:
         self._isolated.intersection_update(self._assigned)
@@ -231,6 +260,28 @@ class Coordinator(Handover):
     def _has_offered(self, peer: str, ip: IPAddress) -> bool:
         return self._offers.get(peer, {}).get(ip.packed, 0.0) > time.monotonic()
 
+    def _may_keep(self, ip: IPAddress) -> bool:
+        """Return whether a departing IP may stay: its status shows that no other Node has taken it."""
+        egress = self._egresses.get(ip)
+        return not self.stopping and egress is not None and egress.holder in ("", self._node.name)
+
+    async def _wait_for_old_owner(self, peer: str, moves: Sequence[Arrival]) -> None:
+        """Wait while the old owner's agent hangs or restarts, because its kernel still serves the IPs."""
+
+        def waiting() -> list[Arrival]:
+            if self.tunnels_follow_placement or peer not in self._gossip.alive:
+                return []
+            return [move for move in moves if move.deferred and not move.cancelled]
+
+        if not waiting() or await self._gossip.responds(peer):
+            return
+        for move in waiting():
+            self._report_delay(move.ip, f"Node {peer} does not hand {move.ip} over, so it stays where it is")
+        with suppress(TimeoutError):
+            async with asyncio.timeout(AWAY):  # gossip gives up earlier, unless only TCP is blocked
+                while waiting() and not await self._gossip.responds(peer):
+                    await asyncio.sleep(protocol.RETRY_INTERVAL)
+
     async def _send(self, peer: str, moves: Sequence[Departure]) -> None:
         try:
             await self._sender.run(peer, moves)
@@ -243,6 +294,7 @@ class Coordinator(Handover):
             self._node, peer, moves, self._gossip.request, self._guard, self._changed, self._report_loss
         )
         try:
+            await self._wait_for_old_owner(peer, moves)
             await receiver.run(list((self._nodes.known or {}).values()))
         finally:
             self._running.difference_update(moves)
@@ -257,6 +309,8 @@ class Coordinator(Handover):
             raise Malformed(f"an Egress handover request: {error}") from None
         if request.step is Step.OFFER:
             return msgspec.msgpack.encode(self._record_offer(peer, request))
+        if request.step is Step.RECOVER:
+            return msgspec.msgpack.encode(self._standby.give_back(peer, request))
         requested = set(request.ips)
         if request.step is Step.COPY:
             requested &= {ip.packed for ip in self._standby_ips(peer)}
@@ -269,7 +323,10 @@ class Coordinator(Handover):
 
         if request.step is Step.START:  # this agent may not have seen the new placement yet
             await self._wait_until(
-                lambda: not any(ip.packed in requested for ip in set(self._assigned) - moves().keys())
+                lambda: (
+                    self._has_applied
+                    and not any(ip.packed in requested for ip in set(self._assigned) - moves().keys())
+                )
             )
         return msgspec.msgpack.encode(await self._sender.respond(request, list(moves().values())))
 
@@ -286,6 +343,10 @@ class Coordinator(Handover):
     def _report_loss(self, ip: IPAddress, message: str) -> None:
         if ip in self._egresses:
             self.on_loss(self._egresses[ip], message)
+
+    def _report_delay(self, ip: IPAddress, message: str) -> None:
+        if ip in self._egresses:
+            self.on_delay(self._egresses[ip], message)
 
     def _changed(self) -> None:
         self._unapplied = True

@@ -54,12 +54,18 @@ class Copies:
         else:
             self._remove(ip)
 
-    def take(self, ip: bytes) -> list[Binding]:
-        """Remove an IP's copy, and return its connections unless it is too old."""
-        copy = self._remove(ip)
+    def get(self, ip: bytes) -> list[Binding]:
+        """Return an IP's connections, unless its copy is too old."""
+        copy = self._copies.get(ip)
         if copy is None or not 0 <= time.monotonic() - copy.received < MAX_AGE:
             return []
         return msgpack.decode(copy.bindings, type=list[Binding])
+
+    def take(self, ip: bytes) -> list[Binding]:
+        """Like ``get``, but also remove the copy."""
+        bindings = self.get(ip)
+        self._remove(ip)
+        return bindings
 
     def retain(self, ips: Collection[bytes]) -> None:
         for ip in self._copies.keys() - ips:
@@ -72,10 +78,9 @@ class Copies:
     async def save(self) -> None:
         await asyncio.to_thread(replace_file, self._path, msgpack.encode(_File(1, self._copies)), 0o600)
 
-    def _remove(self, ip: bytes) -> _Copy | None:
-        if ip in self._copies:
+    def _remove(self, ip: bytes) -> None:
+        if self._copies.pop(ip, None) is not None:
             self._writer.trigger()
-        return self._copies.pop(ip, None)
 
     def _load(self) -> dict[bytes, _Copy]:
         try:

@@ -17,7 +17,8 @@ from agent.features.egress.memberlist.messages import UNREADABLE, Port
 from agent.net.model import IPAddress
 
 COPY_TIMEOUT = 10.0  # seconds after which the new owner takes the IP without the remaining state
-MOVE_TIMEOUT = 15.0  # seconds after which the old owner releases the IP
+MOVE_TIMEOUT = 15.0  # seconds for one attempt of the old owner
+RETRY_INTERVAL = 1.0  # seconds between pings to an agent that is down
 MAX_CONNECTIONS = 100_000  # for each IP
 MAX_IPS = 1024  # in a request
 PAGE_SIZE = 5_000  # connections in a response
@@ -63,6 +64,7 @@ class Step(enum.Enum):
     NEXT_PAGE = "next-page"
     FINISH = "finish"
     COPY = "copy"  # not part of a move: list the established connections for the standby
+    RECOVER = "recover"  # return the standby's copy to an owner that has rebooted
 
 
 class Request(Struct):

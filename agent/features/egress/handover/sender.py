@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -51,34 +51,67 @@ def _progress(binding: Binding) -> tuple[int, int, int]:
     return binding.egress_port, binding.tcp_state, binding.status & bindings.SEEN_REPLY
 
 
+async def _always_responds(peer: str) -> bool:
+    return True
+
+
 @dataclass
 class Sender:
-    """Runs departures. ``changed`` makes the Egress controller apply their state."""
+    """Runs departures. ``changed`` makes the Egress controller apply their state.
+
+    An IP that the peer fails to take stays on this Node while ``may_keep`` is true for it.
+    """
 
     transport: protocol.Transport
     guard: ResetGuard
     changed: Callable[[], None]
     report_loss: protocol.ReportLoss
     bgp: bool
+    responds: Callable[[str], Awaitable[bool]] = _always_responds
+    may_keep: Callable[[IPAddress], bool] = lambda ip: False
+    report_delay: Callable[[IPAddress, str], None] = lambda ip, message: None
 
     async def run(self, peer: str, moves: Sequence[Departure]) -> None:
-        """Offer the IPs and wait for the peer to take them. In any case, release them and report losses."""
-        ips, reason = [move.ip for move in moves], "that Node could not import them"
+        """Offer the IPs until the peer takes them. In any case, release them and report losses."""
+        try:
+            reason = await self._attempt(peer, moves)
+            for move in self._keep_untaken(moves):
+                self.report_delay(move.ip, f"Node {peer} has not taken {move.ip}, so it stays where it is")
+            while kept := self._keep_untaken(moves):
+                for move in kept:
+                    move.requested = False
+                reason = await self._attempt(peer, kept)
+        finally:
+            self._release(moves)
+        await self._report([move for move in moves if not move.cancelled], reason)
+
+    def _keep_untaken(self, moves: Sequence[Departure]) -> list[Departure]:
+        """Return the unfinished moves whose IPs stay for another attempt, and release the others."""
+        held = [move for move in moves if move.held]
+        if ended := [move for move in held if move.finished.is_set() or not self.may_keep(move.ip)]:
+            self._release(ended)
+        return [move for move in held if move.held]
+
+    async def _attempt(self, peer: str, moves: Sequence[Departure]) -> str:
+        """Try to hand the IPs over, and return the reason for any connections that were left behind."""
         try:
             async with asyncio.timeout(protocol.MOVE_TIMEOUT):
+                while not await self.responds(peer):
+                    if all(move.finished.is_set() for move in moves):
+                        return f"the agent on {peer} does not respond"
+                    await asyncio.sleep(protocol.RETRY_INTERVAL)
                 await self._offer(peer, moves)
-                async with self.guard.protect(ips):
+                async with self.guard.protect([move.ip for move in moves]):
                     for move in moves:
                         move.offered.set()
                     for move in moves:
                         await self._wait_until_finished(move, moves)
         except TimeoutError:
-            reason = f"the handover did not finish within {protocol.MOVE_TIMEOUT:g} s"
-        except HandoverError as error:
-            reason = str(error)
-        finally:
+            return f"the handover did not finish within {protocol.MOVE_TIMEOUT:g} s"
+        except HandoverError as error:  # an agent without the handover takes the IPs at once
             self._release(moves)
-        await self._report([move for move in moves if not move.cancelled], reason)
+            return str(error)
+        return "that Node could not import them"
 
     async def _offer(self, peer: str, moves: Sequence[Departure]) -> None:
         response = await protocol.call(self.transport, peer, Step.OFFER, [move.ip for move in moves])

@@ -15,7 +15,7 @@ from itertools import chain, islice
 from agent.core.nodes.objects import NodeFacts
 from agent.features.egress.handover import bindings, protocol
 from agent.features.egress.handover.copies import Copies
-from agent.features.egress.handover.protocol import Binding, HandoverError, Response, Step
+from agent.features.egress.handover.protocol import Binding, HandoverError, Request, Response, Step
 from agent.features.egress.handover.receiver import install
 from agent.features.egress.handover.scope import Scope
 from agent.net.model import IPAddress, NodeConfig
@@ -26,6 +26,7 @@ from runtime.workqueue import WorkQueue
 logger = log.get(__name__)
 
 PAUSE_FACTOR = 20  # the pause after a snapshot, as a multiple of the processor time that it took
+RECOVERY_TIMEOUT = 5.0  # seconds for which a rebooted owner waits for its standbys
 
 
 class Snapshot:
@@ -73,6 +74,16 @@ def _share(connections: Mapping[bytes, list[Binding]], limit: int) -> dict[bytes
     return shares
 
 
+def _by_ip(response: Response, requested: Collection[IPAddress]) -> dict[bytes, list[Binding]]:
+    """Return the copied connections of each requested IP that the response covers."""
+    ips = {ip.packed for ip in requested}.intersection(response.ips)
+    connections: dict[bytes, list[Binding]] = {ip: [] for ip in ips}
+    for binding in response.copy:
+        if binding.egress_ip in ips:
+            connections[binding.egress_ip].append(binding)
+    return connections
+
+
 class Standby:
     """Fetches the connections of the IPs for which this Node is the standby, and restores them."""
 
@@ -113,13 +124,26 @@ class Standby:
             self._queue.discard(owner)
             return
         response = await protocol.call(self._transport, owner, Step.COPY, self._sources[owner])
-        ips = {ip.packed for ip in self._sources.get(owner, ())}.intersection(response.ips)
-        connections: dict[bytes, list[Binding]] = {ip: [] for ip in ips}
-        for binding in response.copy:
-            if binding.egress_ip in ips:
-                connections[binding.egress_ip].append(binding)
+        connections = _by_ip(response, self._sources.get(owner, ()))
         for ip, share in _share(connections, protocol.MAX_HELD // max(1, len(self._sources))).items():
             self._copies.put(ip, share)
+
+    def give_back(self, owner: str, request: Request) -> Response:
+        """List the copies of the requested IPs that were taken from ``owner``."""
+        ips = {ip.packed for ip in self._sources.get(owner, ())}.intersection(request.ips)
+        shares = _share({ip: self._copies.get(ip) for ip in ips}, protocol.MAX_COPIED)
+        return Response(request.nonce, list(ips), copy=list(chain(*shares.values())))
+
+    async def recover(self, standby: str, ips: Collection[IPAddress]) -> None:
+        """Fetch a standby's copies of this Node's own IPs, for ``restore``. Errors are only logged."""
+        try:
+            async with asyncio.timeout(RECOVERY_TIMEOUT):
+                response = await protocol.call(self._transport, standby, Step.RECOVER, ips)
+        except (HandoverError, TimeoutError) as error:
+            logger.warning("Failed to recover Egress connections from Node %s: %r", standby, error)
+            return
+        for ip, connections in _by_ip(response, ips).items():
+            self._copies.put(ip, connections)
 
     async def restore(self, ips: Collection[IPAddress], nodes: Sequence[NodeFacts]) -> None:
         """Create conntrack entries from these IPs' copies. Errors are only logged: the IPs must move."""

@@ -135,6 +135,12 @@ class Memberlist:
             return None
         return await self._session.request(self._endpoints[node], payload)
 
+    async def responds(self, node: str) -> bool:
+        """Return whether a Node's agent responds now. ``alive`` also has Nodes whose agent hangs."""
+        if self._session is None or node not in self._endpoints:
+            return False
+        return await self._session.responds(self._endpoints[node], node)
+
     async def run(self) -> None:
         """Gossip whenever there is a key, until cancelled. Raises OSError if the port cannot be bound."""
         while True:

@@ -76,6 +76,9 @@ class Session:
     async def request(self, peer: Endpoint, payload: bytes) -> bytes | None:
         return await self._streams.request(self._local[0], peer, payload)
 
+    async def responds(self, peer: Endpoint, name: str) -> bool:
+        return await self._streams.responds(self._local[0], peer, name)
+
     async def leave(self) -> None:
         self._gossip.leave(time.monotonic())
         self._flush()

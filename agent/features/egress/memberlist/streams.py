@@ -24,6 +24,7 @@ _WAITING = 128  # listen backlog; accepted connections prove the host is up whil
 _PIECE = 64 << 10
 _STEP = 250  # members that are merged in one call
 REQUEST_TIMEOUT = 20.0  # seconds
+RESPONSE_TIMEOUT = 5.0  # seconds after which an agent that has not answered a ping counts as hung
 MAX_REQUESTS = 256  # authenticated requests at once, in addition to MOST
 _USER = bytes((Kind.USER,))
 
@@ -85,6 +86,13 @@ class Streams:
         if answer is not None:
             self._gossip.answered(ping, time.monotonic())
             self._done()
+
+    async def responds(self, source: str, peer: Endpoint, name: str) -> bool:
+        """Return whether the agent of the Node ``name`` answers a ping. Agents of all versions do."""
+        ping = encode(Ping(0, name, self._gossip.members.me.name))
+        with suppress(ConnectionRefusedError):
+            return await self._ask(peer, ping, Kind.ACK, RESPONSE_TIMEOUT, source=source) is not None
+        return False
 
     async def request(self, source: str, peer: Endpoint, payload: bytes) -> bytes | None:
         """Send a user message from the address ``source``, and return the response, or None on failure.
