@@ -231,6 +231,20 @@ def test_connections_survive_the_conversion_to_a_list_and_a_restart(lab: Lab) ->
         exchange(pair for pair in pairs if pair[0].type == TCP)  # UDP entries could expire during the restart
 
 
+@pytest.mark.timeout(600)
+def test_a_new_address_in_ipv4_mapped_form_works_and_resets_idle_connections(lab: Lab) -> None:
+    with ListedEgress(lab, "edited", ["172.31.0.180"], ["172.31.0.181"]) as egress:
+        egress.prepare()
+        egress.add("edited", externalIPPool="edited-a")
+        egress.wait_until_seen_as("a", "a")
+        clients = [client for client, _ in egress.connections() if client.type == TCP]
+        egress.patch("edited", egressIP="::ffff:ac1f:b5", externalIPPool="edited-b")
+        egress.wait_until_seen_as("b", "b")
+        for client in clients:
+            with pytest.raises(ConnectionResetError):
+                client.recv(1)
+
+
 def test_an_egress_with_a_nodes_own_address_leaves_its_connections_alone(lab: Lab) -> None:
     with ListedEgress(lab, "own", ["172.31.0.169"], ["172.31.0.179"]) as egress:
         egress.prepare()
