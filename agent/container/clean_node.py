@@ -17,7 +17,7 @@ import click
 
 from agent.container.install_cni import BUNDLE, OLDER
 from agent.container.links import KERNEL_DATAPATH, USERSPACE_DATAPATH, ip, is_ovs_port, kind_of, list_links
-from agent.core.cni import confdir
+from agent.core.cni import confdir, history
 from agent.core.cni.addons import PLUGIN
 from agent.core.nodepolicies import saved
 from agent.features.egress.hostips.routes import TABLES as EGRESS_TABLES
@@ -44,12 +44,18 @@ _OVS_TUNNELS = ("genev_sys_", "vxlan_sys_", "gre_sys", "ip6gre_sys")
 
 def remove_files(host: Path) -> None:
     """Delete the CNI configuration, the plugin and the agent's state. Raises OSError."""
-    saved.remove(host / STATE_DIR)
+    remove_state(host)
     for name in (*OLDER, CHAINED, CONFLIST):
         confdir.remove(host / CONFIGURATIONS / name, confdir.installed_on(host))
     for directory in bin_directories(host):
         remove_plugin(directory)
     remove_paths((host / RUN_DIR).glob("*"))
+
+
+def remove_state(host: Path) -> None:
+    """Delete the agent's files that survive a reboot."""
+    saved.remove(host / STATE_DIR)
+    remove_paths([host / STATE_DIR / history.FILE, *(host / STATE_DIR).glob(f".{history.FILE}.*")])
 
 
 def remove_plugin(directory: Path) -> None:

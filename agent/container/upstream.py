@@ -24,7 +24,6 @@ from agent.container import clean_node, upstream_ovsdb
 from agent.container.clean_node import OVS_RUN_DIR, RUN_DIR, remove_paths, run
 from agent.container.install_cni import BUNDLE
 from agent.container.links import is_ovs_port, kind_of, list_links
-from agent.core.nodepolicies import saved
 from agent.core.nodepolicies.enforcement import TABLE as NODE_POLICIES
 from agent.core.policies.disk import DIRECTORIES
 from agent.core.policies.objects import OF_POLICIES
@@ -213,7 +212,7 @@ def _remove_files(host: Path) -> None:
     for directory in bin_directories(host):
         if (directory / BUNDLE).exists():  # otherwise the plugin is upstream's
             clean_node.remove_plugin(directory)
-    saved.remove(host / clean_node.STATE_DIR)
+    clean_node.remove_state(host)
     ovs, policies = host / OVS_RUN_DIR, host / RUN_DIR / "networkpolicy"
     # Upstream reads these policy files if it finds no controller, and allows all traffic if there are none.
     kept = {ovs, host / RUN_DIR / "cni", policies, *(policies / DIRECTORIES[kind] for kind in OF_POLICIES)}

@@ -1,8 +1,9 @@
-"""A list in a JSON file of the run directory: ``{"version": 1, "items": [...], "crc32": 0}``."""
+"""A list in a JSON file: ``{"version": 1, "items": [...], "crc32": 0}``."""
 
 from __future__ import annotations
 
 import asyncio
+import os
 import zlib
 from collections.abc import Callable
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Any, Generic, Literal, TypeVar
 
 import msgspec
 
-from runtime.files import replace_file
+from runtime.files import replacing
 
 T = TypeVar("T")
 
@@ -26,8 +27,10 @@ def _checksum(items: list[Any]) -> int:
 
 
 class StateFile(Generic[T]):
-    def __init__(self, path: Path, kind: type[T]) -> None:
+    def __init__(self, path: Path, kind: type[T], *, durable: bool = False) -> None:
+        """With ``durable``, a saved list survives a power failure."""
         self.path = path
+        self._durable = durable
         self._kind = kind
         self._writing = asyncio.Lock()
 
@@ -51,4 +54,14 @@ class StateFile(Generic[T]):
             return items
 
     def _write(self, items: list[T]) -> None:
-        replace_file(self.path, msgspec.json.encode(_Content(1, items, _checksum(items))), 0o600)
+        with replacing(self.path, 0o600) as file:
+            file.write(msgspec.json.encode(_Content(1, items, _checksum(items))))
+            if self._durable:
+                file.flush()
+                os.fsync(file.fileno())
+        if self._durable:
+            directory = os.open(self.path.parent, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                os.fsync(directory)
+            finally:
+                os.close(directory)

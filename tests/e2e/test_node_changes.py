@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
+from agent.core.cni.history import FILE
 from agent.net import dns
 from apis.antrea.drops import DropReason
 from client.resources import AGENT_INFOS, CLUSTER_POLICIES, PODS
@@ -128,6 +129,19 @@ async def test_a_node_local_dns_cache_works_with_an_egress_and_fqdn_rules(cluste
         await expect(EGRESS_IP, client.netns, OUTSIDE[4])
     finally:
         await cluster.kube.delete(CLUSTER_POLICIES.path("names"))
+
+
+async def test_pods_get_other_addresses_after_a_reboot(cluster):
+    """A Node that is cut off would send a Service's traffic to the new owner of an endpoint's address."""
+    old, history = await cluster.pod("server"), cluster.lab.directory.node("node-2").state / FILE
+    await eventually(lambda: history.exists() and all(f'"{ip}"' in history.read_text() for ip in old.ips))
+    cluster.lab.reboot("node-2")
+
+    async def has_other_addresses():
+        return set((await cluster.pod("server")).ips).isdisjoint(old.ips)
+
+    await eventually(has_other_addresses, timeout=120, ignoring=API_ERRORS)
+    await cluster.assert_connected()
 
 
 async def test_new_pods_wait_for_the_nodes_new_address_and_the_egress_follows_it(cluster):

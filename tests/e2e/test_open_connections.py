@@ -209,6 +209,7 @@ def test_peers_of_a_deleted_pod_are_reset_and_its_successor_inherits_nothing(clu
     wait_until(lambda: not list(node.cni.rglob(old.ips[0])), "the address is released", timeout=TIMEOUT)
     with cluster.without_agent("node-1"):
         (node.run / "fresh-addresses.json").unlink(missing_ok=True)
+        (node.state / "used-addresses.json").unlink(missing_ok=True)
         for path, ip in zip(sorted(node.cni.rglob("last_reserved_ip.*")), old.ips, strict=True):
             path.write_text(str(ip_address(ip) - 1))
     (new,) = cluster.add_pods(closed="node-1")

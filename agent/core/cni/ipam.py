@@ -7,8 +7,8 @@ leaves each reserved address with exactly one owner:
 - a file is written under a temporary name and then linked, which fails if the address is taken;
 - the round-robin position advances before the reservation is made.
 
-Addresses are reused as late as possible: those released since startup are skipped while any other is free,
-and are then reused oldest first. Addresses that the Node or another plugin's Pods use are skipped.
+Addresses are reused as late as possible: released ones are skipped while any other is free, and are then
+reused oldest first. Addresses that the Node or another plugin's Pods use are skipped.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import os
 import tempfile
 import threading
 from collections import OrderedDict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain, islice
 from pathlib import Path
@@ -165,6 +165,18 @@ class HostLocalIPAM:
                 self._free(ip)
             return leaked
 
+    def recently_used(self, released: int) -> list[IPAddress]:
+        """Return up to ``released`` free addresses of each CIDR, oldest first, and then the reserved ones."""
+        with self._locked():
+            free = [ip for span in self._ranges for ip in islice(reversed(span.released), released)]
+            return [ip for ip in reversed(free) if ip not in self._reserved] + list(self._reserved)
+
+    def reuse_last(self, addresses: Iterable[IPAddress]) -> None:
+        """Treat the addresses as released in this order. Reservations stay."""
+        with self._mutex:
+            for ip in addresses:
+                self._note_released(ip)
+
     @property
     def reservations(self) -> dict[IPAddress, Owner]:
         with self._locked():
@@ -288,6 +300,9 @@ class HostLocalIPAM:
     def _free(self, ip: IPAddress) -> None:
         (self.directory / str(ip)).unlink(missing_ok=True)
         self._reserved.pop(ip, None)
+        self._note_released(ip)
+
+    def _note_released(self, ip: IPAddress) -> None:
         for span in self._ranges:
             if ip in span.cidr:
                 span.note_released(ip)

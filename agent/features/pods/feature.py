@@ -9,6 +9,7 @@ from agent.core.cni.attach import PodAttacher
 from agent.core.cni.chained import ChainedAttacher
 from agent.core.cni.conflist import publish_while_well
 from agent.core.cni.dependencies import listed
+from agent.core.cni.history import AddressHistory
 from agent.core.cni.ipam import HostLocalIPAM
 from agent.core.cni.mirrorpods import MirrorPods
 from agent.core.cni.offline import OfflineGate
@@ -73,6 +74,8 @@ class Pods(Feature, CNIProvider):
             )
         ipam = HostLocalIPAM(Path(value.cni_data_dir) / "antrea", node.pod_cidrs, ForeignAddresses())
         self._ipam = ipam
+        self._history = AddressHistory(agent.settings.state_dir, ipam)
+        agent.interfaces.subscribe(lambda _: self._history.loop.trigger())
         self._occupancy = {str(cidr): Occupancy() for cidr in node.pod_cidrs}
         if not node.traffic_mode.chained:
             _POOL_METRICS.usage = ipam.usage
@@ -138,6 +141,7 @@ class Pods(Feature, CNIProvider):
         return condition | {"status": "True"}
 
     async def restore(self) -> None:
+        await self._history.restore()
         await self._server.restore(await self._list())
         await self._claims.restore()
         self._deleted = DeletedPods(self.agent)
@@ -164,6 +168,7 @@ class Pods(Feature, CNIProvider):
         self._server.secondary = self.agent.find(SecondaryInterfaces)
         self._deleted.start(supervisor)
         self._claims.start(supervisor)
+        supervisor.start("address-history", self._history.loop.run)
         self._server.ready.set()
         settings = self.agent.settings
         runtime = containerruntime.find(Path("/", settings.config.host_proc_path_prefix, "proc"))
