@@ -110,11 +110,13 @@ class ConjunctionIds:
 
 
 class GroupNumbers(ConjunctionIds):
-    """Allocates OpenFlow group IDs to Service ports. Policy rules that select Services match on them."""
+    """Allocates OpenFlow group IDs to Service ports. Policy rules that select Services match on them.
+
+    Released IDs rest too: cached flows, learned flows and ct labels can outlive their group.
+    """
 
     subject = "group numbers"
     numbers = range(5, 0xFFFFFF01)  # lower IDs are used by packet_in_flows
-    resting = 0
 
     def usage(self) -> Usage:
         """Return how many group IDs are in use, how many exist, and the most that one Namespace uses."""

@@ -6,6 +6,8 @@
                                                             (next time SessionAffinity decides)
 
 A learned flow does not change with its Service, so ServiceLB checks that its endpoint is in the group.
+With session affinity, ovs-vswitchd selects the bucket. If the datapath did, its cached flow would take the
+client's next connections to the group too, until OVS had revalidated it.
 
 OVS distributes at most 256 hash values among a group's buckets. With more buckets, its hash ignores UDP
 ports, so one endpoint would get all of a client's datagrams. Large endpoint sets are therefore split into
@@ -88,7 +90,11 @@ class LoadBalancerFlows:
             for endpoint in endpoints
         ]
         for index, number in enumerate(numbers):
-            yield Group(number, GROUP_SELECT, _even(buckets[index :: len(numbers)]))
+            part = tuple(buckets[index :: len(numbers)])
+            if affinity and len(buckets) > 1:
+                yield Group(number, GROUP_SELECT, part, by_source=True)
+            else:
+                yield Group(number, GROUP_SELECT, _even(part))
 
     def _make_choice(self, version: int, remote: bool, affinity: bool) -> ByteTemplate:
         """Return the template for a bucket's actions, which load an endpoint into registers."""

@@ -5,16 +5,18 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import re
+import select
 import socket
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
+from agent.datapath.pipeline.cache import DatapathCache
 from agent.datapath.pipeline.client import GroupNumbers
 from agent.features.proxy.model import BalancedPort, Endpoint, Frontend, FrontendType, PortKey
 from agent.features.proxy.service_flows import ServiceFlows
@@ -175,6 +177,70 @@ async def test_a_client_keeps_its_endpoint_for_as_long_as_that_is_there(
     assert [flow for flow in services.learned() if "hard_timeout=600" in flow]
     await services.set(*(host for host in others if host.name != first), version=version, affinity=600)
     assert await kept() != first
+
+
+def answers_to_burst(client: Host, address: IPAddress, count: int, patience: float = 5.0) -> Counter[bytes]:
+    """Send a datagram from each of many ports without waiting, and count the answers."""
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    found: Counter[bytes] = Counter()
+    with ExitStack() as stack:
+        with inside(client.namespace):
+            sockets = [stack.enter_context(socket.socket(family, socket.SOCK_DGRAM)) for _ in range(count)]
+        for sock in sockets:
+            sock.sendto(b"?", (str(address), 80))
+        while sockets and (ready := select.select(sockets, [], [], stretched(patience))[0]):
+            for sock in ready:
+                found[sock.recv(100).strip()] += 1
+                sockets.remove(sock)
+    return found
+
+
+@contextmanager
+def late_revalidation(net: PodNet) -> Iterator[None]:
+    """Keep the datapath's cached flows unchanged, as on a busy Node."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(DatapathCache, "forget", lambda _: asyncio.sleep(0))  # only old versions need it
+        net.ovs.appctl("revalidator/pause")
+        try:
+            yield
+        finally:
+            net.ovs.appctl("revalidator/resume")
+
+
+@VERSIONS
+async def test_affinity_applies_from_the_first_connection(
+    net: PodNet, remote: Host, services: Services, version: int
+) -> None:
+    a, *others = *net.hosts.values(), remote
+    await services.set(*others, version=version, protocol="UDP", affinity=600)
+    with late_revalidation(net):
+        found = await asyncio.to_thread(answers_to_burst, a, ADDRESS[version], 30)
+    assert list(found.values()) == [30]
+
+
+async def test_a_deleted_service_does_not_lead_to_the_endpoints_of_a_new_one(
+    net: PodNet, services: Services
+) -> None:
+    """A cached flow of the deleted Service still names its group."""
+    a, b, c = net.hosts.values()
+
+    def port(address: IPAddress, server: Host) -> BalancedPort:
+        endpoint = Endpoint(ipaddress.ip_address(server.ip(4)), 80, local=True)
+        unused = Endpoint(endpoint.ip, 9, local=True)  # a group with one bucket needs no second lookup
+        return BalancedPort("UDP", (Frontend(FrontendType.CLUSTER_IP, address, 80),), (endpoint, unused))
+
+    async def change(name: str, now: BalancedPort | None) -> None:
+        services.flows.apply({PortKey("default", name, "", 4): now})
+        assert not (await services.agent.programmer.commit()).failures
+
+    await change("old", port(ADDRESS[4], b))
+    await services.agent.settled()
+    with late_revalidation(net):
+        await asyncio.to_thread(answers_to_burst, a, ADDRESS[4], 1, 0.5)
+        await change("old", None)
+        await change("new", port(ADDRESS[4] + 1, c))
+        assert b"c" not in await asyncio.to_thread(answers_to_burst, a, ADDRESS[4], 40, 1.0)
+        assert set(await asyncio.to_thread(answers_to_burst, a, ADDRESS[4] + 1, 40, 2.0)) == {b"c"}
 
 
 async def test_after_the_time_of_its_affinity_a_client_gets_any_endpoint(

@@ -9,7 +9,7 @@ import msgspec
 
 from agent.datapath.openflow.codec.errors import CodecError
 from agent.datapath.openflow.codec.flow import Flow
-from agent.datapath.openflow.codec.messages import Bucket, Group, Meter
+from agent.datapath.openflow.codec.messages import BY_SOURCE, Bucket, Group, Meter
 
 
 class Port(msgspec.Struct, frozen=True):
@@ -151,7 +151,7 @@ def groups(body: bytes) -> list[Group]:
                     if prop == 0:
                         (weight,) = struct.unpack_from("!H", value)
                 buckets.append(Bucket(bucket[8 : 8 + actions], weight))
-            found.append(Group(number, kind, tuple(buckets)))
+            found.append(Group(number, kind, tuple(buckets), by_source=raw[16 + size :] == BY_SOURCE))
     except (struct.error, IndexError) as error:
         raise CodecError(f"a group description breaks off: {error}") from None
     return found

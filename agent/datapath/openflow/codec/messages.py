@@ -243,6 +243,13 @@ BUCKETS_PER_MESSAGE = 700
 _BY_HASH = struct.pack("!HHIIxxxx16sQ", 0xFFFF, 40, 0x154D, 1, b"dp_hash", 0)
 # That hash costs a recirculation and at least 16 megaflows. A group with one bucket hashes the EtherType.
 _BY_ETH_TYPE = struct.pack("!HHIIxxxx16sQIHxx", 0xFFFF, 46, 0x154D, 1, b"hash", 0, 0x80000A02, 0xFFFF)
+# The fields are in the order in which OVS describes them.
+BY_SOURCE = struct.pack("!HHIIxxxx16sQ", 0xFFFF, 86, 0x154D, 1, b"hash", 0) + bytes.fromhex(
+    "80001604 ffffffff"  # ipv4_src
+    "80003410 ffffffff ffffffff ffffffff ffffffff"  # ipv6_src
+    "80001a02 ffff  80001e02 ffff  80002202 ffff"  # tcp_src, udp_src, sctp_src
+    "0000"  # padding
+)
 _LAST_BUCKET = 0xFFFFFFFE
 _ALL_BUCKETS = 0xFFFFFFFF
 
@@ -266,6 +273,8 @@ class Group:
     number: int
     kind: int = GROUP_ALL
     buckets: tuple[Bucket, ...] = ()
+    # Select by the source address and port, in ovs-vswitchd. No cached flow then serves two connections.
+    by_source: bool = False
 
     @property
     def is_describable(self) -> bool:
@@ -298,7 +307,10 @@ def group_mods(next_xid: Callable[[], int], command: int, group: Group) -> list[
 def _group_mod(xid: int, command: int, group: Group, buckets: bytes, where: int) -> bytes:
     head = struct.pack("!HBxIH2xI", command, group.kind, group.number, len(buckets), where)
     chooses = group.kind == GROUP_SELECT and command in (GROUP_ADD, GROUP_MODIFY, GROUP_PUT)
-    method = _BY_ETH_TYPE if len(group.buckets) == 1 else _BY_HASH
+    if group.by_source:
+        method = BY_SOURCE
+    else:
+        method = _BY_ETH_TYPE if len(group.buckets) == 1 else _BY_HASH
     return message(GROUP_MOD, xid, head + buckets + (method if chooses else b""))
 
 
