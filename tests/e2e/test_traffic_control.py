@@ -9,7 +9,8 @@ import shutil
 import socket
 from collections import Counter
 from collections.abc import AsyncIterator
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -107,10 +108,11 @@ class Bed:
             return answered(sock, f"GET {path}")
         return False
 
-    def udp(self, pod: str, port: int = 0) -> socket.socket:
+    def udp(self, pod: str, port: int = 0, family: int = 0) -> socket.socket:
+        """Return a socket at the Pod's IPv4 address, or with ``family`` 1 at its IPv6 address."""
         with inside(self.pods[pod].netns):
-            sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        sock.bind((self.pods[pod].ips[0], port))
+            sock = socket.socket((socket.AF_INET, socket.AF_INET6)[family], socket.SOCK_DGRAM)
+        sock.bind((self.pods[pod].ips[family], port))
         sock.settimeout(PATIENCE)
         return sock
 
@@ -191,42 +193,92 @@ async def test_each_packet_appears_once_in_the_selected_directions(bed: Bed, por
         await bed.clear()
 
 
-@ACTIONS
-async def test_fragmented_datagrams(bed: Bed, ports: Any, device: str) -> None:
-    spec = {"selector": {"pod": "c"}, "ports": [{"port": 53, "targetPort": 5353, "protocol": "UDP"}]}
+@asynccontextmanager
+async def udp_service(bed: Bed) -> AsyncIterator[list[tuple[str, int]]]:
+    """Create a Service for port 5353 of x/c, and yield its frontends."""
+    spec = {
+        "selector": {"pod": "c"},
+        "ports": [{"port": 53, "targetPort": 5353, "protocol": "UDP"}],
+        "ipFamilyPolicy": "RequireDualStack",
+    }
     service = json.loads(
         await bed.client.create(SERVICES.path(namespace="x"), {"metadata": {"name": "udp"}, "spec": spec})
     )
-    await bed.apply("ac", *ports)
-    await bed.realized(2)
-    large, frontend = b"x" * 4000, (service["spec"]["clusterIP"], 53)
-
-    def echoed(data: bytes, address: tuple[str, int]) -> bool:
-        with suppress(TimeoutError, ConnectionError), bed.udp("a") as sock:
-            sock.settimeout(2)
-            sock.connect(address)
-            sock.send(data)
-            return sock.recv(9000) == data
-        return False
-
-    server = bed.udp("c", 5353)
     try:
-        with receiving(server, server.sendto), receiving(packet_socket(bed.lab, device)) as frames:
-            await eventually(lambda: echoed(b"small", frontend), "a datagram is echoed", ignoring=API_ERRORS)
-            await eventually(
-                lambda: echoed(large, server.getsockname()), "fragments are echoed", ignoring=API_ERRORS
-            )
-            if BACK in ports and bed.lab.directory.facts().datapath == "userspace":
-                assert not echoed(large, frontend), "the manual lists this limit"
-            else:
-                await eventually(
-                    lambda: echoed(large, frontend), "the Service echoes fragments", ignoring=API_ERRORS
-                )
-            fragments = await containing(frames, large[:100], 6)
-        later = [frame[34:] for frame in fragments if int.from_bytes(frame[20:22]) & 0x1FFF]
-        assert set(b"".join(later)) == set(b"x")
+        yield [(ip, 53) for ip in service["spec"]["clusterIPs"]]
     finally:
         await bed.client.request("DELETE", SERVICES.path("udp", "x"))
+
+
+def echoed(bed: Bed, data: bytes, address: tuple[str, int]) -> bool:
+    with suppress(TimeoutError, ConnectionError), bed.udp("a", family=int(":" in address[0])) as sock:
+        sock.settimeout(2)
+        sock.connect(address)
+        for _ in range(2):  # the first datagram opens the connection
+            sock.send(data)
+            if sock.recv(9000) != data:
+                return False
+        return True
+    return False
+
+
+@ACTIONS
+async def test_fragmented_datagrams(bed: Bed, ports: Any, device: str) -> None:
+    await bed.apply("ac", *ports)
+    await bed.realized(2)
+    large = b"x" * 4000
+    async with udp_service(bed) as frontends:
+        with receiving(packet_socket(bed.lab, device)) as frames:
+            for family, frontend in enumerate(frontends):
+                server = bed.udp("c", 5353, family)
+                with receiving(server, server.sendto):
+                    for case in (b"small", frontend), (large, server.getsockname()[:2]), (large, frontend):
+                        await eventually(
+                            partial(echoed, bed, *case), f"{case[1]} echoes {len(case[0])} bytes"
+                        )
+            fragments = await containing(frames, large[:100], 6)
+    later = [f[34:] for f in fragments if f[12:14] == b"\x08\x00" and int.from_bytes(f[20:22]) & 0x1FFF]
+    assert set(b"".join(later)) == set(b"x")
+
+
+async def test_egress_rules_apply_to_redirected_fragments(bed: Bed) -> None:
+    await bed.apply("a", OUT, BACK)
+    await bed.realized()
+    rules = policy("egress", "a", [])
+    rules["spec"]["egress"] = [{"action": "Drop", "to": [{"podSelector": {"matchLabels": {"pod": "c"}}}]}]
+    async with udp_service(bed) as frontends:
+        server = bed.udp("c", 5353)
+        with receiving(server, server.sendto) as datagrams:
+            await eventually(partial(echoed, bed, b"x" * 4000, frontends[0]), "the Service echoes fragments")
+            await enforce(bed.client, rules)
+            await eventually(partial(echoed, bed, b"small", frontends[0]), equals=False)
+            assert not echoed(bed, b"y" * 4000, frontends[0])
+    assert b"y" * 4000 not in datagrams
+
+
+async def test_a_redirect_passes_icmp_errors_about_service_connections(bed: Bed) -> None:
+    await bed.apply("ac", OUT, BACK)
+    await bed.realized(2)
+    async with udp_service(bed) as frontends:
+        for family, frontend in enumerate(frontends):
+            server = bed.udp("c", 5353, family)
+            with receiving(server, server.sendto):
+                await eventually(partial(echoed, bed, b"ready", frontend), "the Service echoes a datagram")
+            with bed.udp("a", family=family) as client_socket:
+                client_socket.connect(frontend)
+                with bed.udp("c", 5353, family) as server:
+                    client_socket.send(b"request")
+                    server.connect(server.recvfrom(100)[1])
+                    port = client_socket.getsockname()[1]
+                    client_socket.close()
+                    server.send(b"to a closed client")
+                    with pytest.raises(ConnectionRefusedError):
+                        server.recv(100)
+            with bed.udp("a", port, family) as client_socket:
+                client_socket.connect(frontend)
+                client_socket.send(b"to a closed server")
+                with pytest.raises(ConnectionRefusedError):
+                    client_socket.recv(100)
 
 
 @pytest.mark.packets("TrafficControl", "L7NetworkPolicy")

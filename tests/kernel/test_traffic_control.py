@@ -9,6 +9,7 @@ from tests.e2e.test_traffic_control import (  # noqa: F401
     bed,
     test_a_mirror_to_a_collector_pod_does_not_loop,
     test_a_redirect_drops_while_its_device_is_missing,
+    test_a_redirect_passes_icmp_errors_about_service_connections,
     test_both_directions_show_the_addresses_that_the_pod_sees,
     test_fragmented_datagrams,
     test_the_target_sees_only_what_policies_and_layer_7_rules_allow,

@@ -34,6 +34,7 @@ _PORT_FIELDS = (
     (f.PROTO_SCTP, f.SCTP_SRC, f.SCTP_DST),
 )
 _SOURCE_ADDRESS = {4: f.IPV4_SRC, 6: f.IPV6_SRC}
+_ICMP_ERRORS = {4: (3, 11, 12), 6: (1, 2, 3, 4)}
 
 
 class TrafficControlFlows:
@@ -92,18 +93,22 @@ class TrafficControlFlows:
             a.set_mac(f.ETH_DST, pod.mac),
             a.output(pod.ofport),
         )
-        reenter = (
+        as_from_pod = (
             a.set_mac(f.ETH_SRC, pod.mac),
             a.set_field(f.IN_PORT_16, pod.ofport),
             # The cluster's tunnel would inherit these from a return tunnel.
             *(a.set_field(field, 0) for field in (f.TUN_ID, f.TUN_DST, f.TUN_IPV6_DST)),
             r.HOST_LOCAL_MARK.load(0),
             r.EGRESS_MARK.load(0),
+        )
+        classify = a.resubmit(self._layout.number(t.CLASSIFIER))
+        reenter = (
+            *as_from_pod,
             r.TC_ACTION.load(r.TC_REDIRECTED),
             r.TC_TARGET.load(target),
             r.L7_STATE.load(r.L7_INSPECTED),
             r.EGRESS_COPIED.load(1),  # staged rules have counted it
-            a.resubmit(self._layout.number(t.CLASSIFIER)),
+            classify,
         )
         if ingress:
             token = self._token(pod, "ingress", target)
@@ -115,8 +120,31 @@ class TrafficControlFlows:
             yield from self._returned(return_port, token, deliver, routed)
         if egress:
             token = self._token(pod, "egress", target)
-            yield from self._egress(pod, a.set_mac(f.ETH_SRC, token) + a.output(target), ())
+            send = a.set_mac(f.ETH_SRC, token) + a.output(target)
+            yield from self._egress(pod, send, ())
+            yield from self._without_nat(pod, send)
             yield from self._returned(return_port, token, reenter, deliver)
+        if egress and self._userspace:
+            # Egress rules need the endpoint's address, so these fragments meet them when they return.
+            token = self._token(pod, "unchecked", target)
+            unanswered = (_from(pod), m.ct_state("+new+trk"), r.SERVICE_MARK.match(1), r.L7_STATE.match(0))
+            send = a.set_mac(f.ETH_SRC, token) + a.output(target)
+            for ip in pod.ips:
+                yield self._flow(t.CONNTRACK_STATE, LOW + 1, *unanswered, m.fragment(ip.version), do=(send,))
+            unchecked = (*as_from_pod, r.TC_ACTION.load(r.TC_EXEMPT), classify)
+            yield from self._returned(return_port, token, unchecked, deliver)
+
+    def _without_nat(self, pod: PodInterface, send: bytes) -> Iterator[Flow]:
+        """Yield flows that redirect packets untranslated if no action could undo their NAT."""
+        for ip in pod.ips:
+            look_up = a.ct(r.ZONE[ip.version], table=self._layout.number(t.CONNTRACK_STATE))
+            kinds = [m.icmp(kind, version=ip.version) for kind in _ICMP_ERRORS[ip.version]]
+            if self._userspace:
+                kinds.append(m.fragment(ip.version))
+            for kind in kinds:
+                match = (_from(pod), r.REJECTION.match(0), kind)
+                yield self._flow(t.CONNTRACK_ZONE, NORMAL + 1, *match, do=(look_up,))
+                yield self._flow(t.EGRESS_METRIC, _EXEMPT + 1, *match, do=(send,))
 
     def _returned(
         self, port: int, token: str, forward: tuple[bytes, ...], backward: tuple[bytes, ...]
@@ -148,10 +176,10 @@ class TrafficControlFlows:
         service = (_from(pod), r.SERVICE_MARK.match(1))
         for ip in pod.ips:
             yield self._exempt(*service, m.nw_dst(ip))  # hairpin: the Pod connects to itself
-            if self._userspace:
-                # Rewriting an address corrupts the payload of later fragments there. A Mirror copies them as
-                # they are. A Redirect drops them, because conntrack would not recognize them on return.
-                unchanged = (a.clone(send), *then) if then else ()
+            if self._userspace and then:
+                # Rewriting an address corrupts the payload of later fragments there, so a Mirror copies them
+                # as they are.
+                unchanged = (a.clone(send), *then)
                 yield self._flow(t.EGRESS_METRIC, _EGRESS + 4, *service, m.fragment(ip.version), do=unchanged)
             for rank, match, undo in _undo_service_nat(ip):
                 yield self._flow(
