@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 from apis.multicluster import details, names
 
 ANNOTATION = names.PREFIX + "guarded-ranges"
+API_PORTS = (443, 6443)  # the host's TCP packets to these ports are never dropped
 
 
 def encode(ranges: Iterable[IPv4Network]) -> str:

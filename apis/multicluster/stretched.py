@@ -15,6 +15,7 @@ from apis.multicluster.identities import MAX_ID
 
 NAMESPACE_NAME: Final = "kubernetes.io/metadata.name"
 MAX_LABEL_LENGTH: Final = 16 * 1024  # a Pod with a longer normalized label has no identity
+NO_TUNNEL: Final = "NoTunnel"  # the reason of a ClusterInfoImport's condition Reachable
 
 
 class IdentitySpec(msgspec.Struct, frozen=True, gc=False):
@@ -76,14 +77,24 @@ class _ClusterInfo(msgspec.Struct, rename="camel"):
     wire_guard: dict[str, str] | None = None
 
 
+class _Condition(msgspec.Struct):
+    reason: str = ""
+
+
+class _Status(msgspec.Struct):
+    conditions: tuple[_Condition, ...] | None = None
+
+
 class ClusterInfoImport(msgspec.Struct):
     metadata: AnnotatedMeta
     spec: _ClusterInfo = msgspec.field(default_factory=_ClusterInfo)
+    status: _Status = msgspec.field(default_factory=_Status)
 
     def disconnected(self) -> PeerCluster | None:
-        """Return a refused cluster with the ranges that agents drop, or None."""
+        """Return a cluster to which no tunnel leads, with the ranges that agents drop, or None."""
         annotations = self.metadata.annotations or {}
-        if annotations.get(names.PATH) != names.REFUSED:
+        reasons = [each.reason for each in self.status.conditions or ()]
+        if annotations.get(names.PATH) != names.REFUSED and NO_TUNNEL not in reasons:
             return None
         try:
             return PeerCluster(self.spec.cluster_id, guarded.decode(annotations))

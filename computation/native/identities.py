@@ -169,8 +169,10 @@ class ClusterSet:
             self._disconnected[name] = cluster
 
     def disconnected_at(self, ip: str) -> str:
-        """Return the ID of the refused cluster for which Nodes drop packets to this IP, if any."""
+        """Return the ID of the disconnected cluster for which Nodes drop packets to this IP, if any."""
         return min((each.id for each in self._disconnected.values() if each.has(ip)), default="")
 
     def cluster_at(self, ip: str) -> PeerCluster | None:
-        return min((each for each in self._clusters.values() if each.has(ip)), default=None)
+        """Return the cluster to which a tunnel carries the packets for this IP, if any."""
+        connected = (each for name, each in self._clusters.items() if name not in self._disconnected)
+        return min((each for each in connected if each.has(ip)), default=None)

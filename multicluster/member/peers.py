@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from ipaddress import IPv4Network
 
-from apis.multicluster import details, guarded, names
+from apis.multicluster import details, guarded, names, stretched
 from client.informer import Index
 from client.resources import CLUSTER_INFO_IMPORTS, MEMBER_CLUSTER_ANNOUNCES
 from computation.clusterset.peers import NO_GATEWAY, Cluster, Decision, Networks, decide, parse_cluster
@@ -188,8 +188,25 @@ class Peers:
             False: ("ProbesUnanswered", "No gateway reaches the cluster, so its endpoints are not used."),
             None: ("NotProbed", "No gateway has probed the cluster."),
         }[reached]
+        if missing := _missing_for_tunnel(self._gateways.local, current):
+            reached, reason, message = False, stretched.NO_TUNNEL, f"{missing}, so Nodes drop its packets."
         conditions = [*conditions, condition("Reachable", reached, reason, message)]
         await self._imports.set_status(current, {"conditions": with_times(current.get("status"), conditions)})
+
+
+def _missing_for_tunnel(local: Cluster, imported: Document) -> str:
+    """Return why agents have no tunnel to an accepted cluster, or ""."""
+    spec, annotations = imported.get("spec", {}), annotations_of(imported)
+    if annotations.get(names.PATH) == names.REFUSED:
+        return ""
+    if not (local.details and local.details.gateways):
+        return "No local Gateway leads to the cluster"
+    if local.details.encryption != "wireGuard" or (spec.get("wireGuard") or {}).get("publicKey"):
+        return ""
+    with suppress(ValueError):
+        if annotations.get(names.PATH) == names.DIRECT and parse_cluster(spec, annotations).public_keys:
+            return ""
+    return "The cluster's gateways have no WireGuard key"
 
 
 def _cluster_id(imported: Document) -> str:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 
+import msgspec
 import pytest
 
-from apis.multicluster import guarded, names
+from apis.multicluster import details, guarded, names, stretched
 from client.resources import (
     CLUSTER_INFO_IMPORTS,
     CLUSTER_SETS,
@@ -25,6 +26,7 @@ from client.resources import (
 )
 from multicluster.leader import members
 from runtime import health
+from runtime.clock import stamp
 from tests.multicluster.clusters import Cluster, ClusterSet, expect
 
 pytestmark = pytest.mark.daemons
@@ -250,6 +252,32 @@ async def test_a_member_without_a_gateway_keeps_its_ranges_until_it_leaves(clust
     await expect_guarded(west, "NoGateway")
     await east.delete(CLUSTER_SETS, "set")
     await west.expect_names(CLUSTER_INFO_IMPORTS, "north-clusterinfo")
+
+
+async def test_an_import_shows_that_a_local_gateway_or_its_key_is_missing(clusters: ClusterSet) -> None:
+    east, name = clusters.east, "west-clusterinfo"
+
+    async def is_disconnected() -> bool:
+        imported = msgspec.convert(await east.get(CLUSTER_INFO_IMPORTS, name), stretched.ClusterInfoImport)
+        found = imported.disconnected()
+        return bool(found and found.has(WEST))
+
+    await east.expect_condition(CLUSTER_INFO_IMPORTS, name, "Accepted True Direct")
+    await expect(is_disconnected, False)
+    await annotate(east, "node-1", "false")
+    await east.expect_condition(CLUSTER_INFO_IMPORTS, name, "Reachable False NoTunnel", "No local Gateway")
+    assert await is_disconnected()
+    await annotate(east, "node-1", "true")
+    await expect(is_disconnected, False)
+
+    report = details.encode(details.GatewayReport(encryption="wireGuard", time=stamp()))
+    for member in clusters.members:
+        await member.expect(GATEWAYS, "node-1", "kind", "Gateway")
+        await member.patch(GATEWAYS, "node-1", metadata={"annotations": {names.GATEWAY_REPORT: report}})
+    await east.expect_condition(CLUSTER_INFO_IMPORTS, name, "Reachable False NoTunnel", "no WireGuard key")
+    assert await is_disconnected()
+    await clusters.west.patch(GATEWAYS, "node-1", wireGuard={"publicKey": "A" * 43 + "="})
+    await expect(is_disconnected, False)
 
 
 async def test_pod_endpoints_use_the_underlay_only_after_the_import_is_deleted(clusters: ClusterSet) -> None:

@@ -20,11 +20,11 @@ from agent.host.hostwatch import HostSubscription
 from agent.host.nft import NftError, Table
 from agent.host.nft_drops import drop
 from apis.antrea.drops import DropReason
+from apis.multicluster.guarded import API_PORTS
 from runtime.pace import paced
 from runtime.workqueue import ReconcileLoop
 
 TABLE = "ip antrea-clusterset"
-API_PORTS = (443, 6443)
 
 
 class RangeGuard:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from apis.antrea.drops import DropReason
+from apis.multicluster import guarded
 from apiserver.resources import Object
 from computation.reachability.ends import Traffic
 from computation.reachability.rules import EGRESS, INGRESS
@@ -63,17 +64,21 @@ class Forwarding:
         return path.check(await self.policies(EGRESS, self.source, peers, path.traffic))
 
     async def guard_tunnels(self, path: Path) -> Path:
-        """Deny a Pod's connection to a disconnected cluster, or through the host to the tunnel port.
+        """Deny a connection to a disconnected cluster, or a Pod's through the host to the tunnel port.
 
         Call it after any destination NAT on the Pod's own Node.
         """
         source, destination, traffic = self.source, path.destination, path.traffic
-        if not source.pod or destination.cluster or (destination.pod and destination.node == source.node):
+        if destination.cluster or (destination.pod and destination.node == source.node):
             return path
-        for address in () if destination.pod else destination.side.end.addresses:
+        to_api = traffic.protocol == "TCP" and traffic.port in guarded.API_PORTS
+        is_guarded = (source.pod or (source.is_node and not to_api)) and not destination.pod
+        for address in destination.side.end.addresses if is_guarded else ():
             if cluster := self.topology.graph.cluster_set.disconnected_at(str(to_ip(address))):
                 reason = f"no tunnel leads to cluster {cluster}: run antctl mc status"
                 return path.check(Drop.of(EGRESS, reason, DropReason.UNREACHABLE_CLUSTER))
+        if not source.pod:
+            return path
         node = await self.topology.node(source.node)
         if f"{traffic.port}/{traffic.protocol}" != node.settings.guarded_tunnel_port:
             return path

@@ -6,6 +6,7 @@ import asyncio
 import socket
 from collections.abc import Sequence
 from contextlib import AsyncExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 from agent.features.multicluster.guard import TABLE
@@ -66,8 +67,8 @@ class TestGuards:
         senders = [client.netns, selected.netns, lab.node_netns("node-1")]
         targets = [server.ips[0], "10.97.0.9"]
 
-        async def is_explained() -> bool:
-            question = ("explain", f"{bed.namespace}/client", f"{targets[0]}:80")
+        async def is_explained(source: str, port: int = 80) -> bool:
+            question = ("explain", source, f"{targets[0]}:{port}")
             _, text = await bed.run("antctl", "--context", "cluster-1", *question)
             return "no tunnel leads to cluster cluster-2" in " ".join(text.split())
 
@@ -76,8 +77,14 @@ class TestGuards:
             for node in NODES:
                 await expect_host_guard(bed, node)
             await eventually(lambda: leaked(bed, senders, targets), equals=set())
-            if cluster == 2:
-                await eventually(is_explained)
+            for source in (f"{bed.namespace}/client", "node/node-1"):
+                await eventually(partial(is_explained, source))
+            if cluster == 1:
+                assert not await is_explained("node/node-1", 6443)
+                trace = ("traceflow", f"{bed.namespace}/client", f"{targets[1]}:80")
+                _, text = await bed.run("antctl", "--context", "cluster-1", *trace)
+                assert DropReason.UNREACHABLE_CLUSTER in text
+            else:
                 await bed.use_gateways(2, NODES)
                 for node in NODES:
                     await expect_host_guard(bed, node, present=False)
