@@ -59,7 +59,7 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     value = settings.config
     settings.run_dir.mkdir(mode=0o755, parents=True, exist_ok=True)
     kube = await _kubernetes(supervisor, settings)
-    saved = await _load_node_policies(settings, kube.endpoint.url)
+    saved = await _load_node_policies(supervisor, settings, kube.endpoint.url)
     controller = await _controller(supervisor, settings, kube)
     api = LocalServer(kube, settings.token_file, settings.apply_tls, settings.tls_key_type)
     waiting = StartupStatus(
@@ -67,8 +67,13 @@ async def build_agent(supervisor: Supervisor, settings: Settings) -> Agent:
     )
     preparation = NodeBootstrap(settings, kube, waiting)
     host = Netlink()
+
+    def rewrite_tables() -> None:
+        saved.rewrite()
+        host.watch.rewrite_tables()
+
     if value.protect_nftables:
-        await protect_tables(supervisor, settings.run_dir, settings.cni_socket, host.watch.rewrite_tables)
+        await protect_tables(supervisor, settings.run_dir, settings.cni_socket, rewrite_tables)
     facts = None
     if not settings.external:
         facts = await preparation.own_node()
@@ -154,14 +159,14 @@ async def _kubernetes(supervisor: Supervisor, settings: Settings) -> RestClient:
     return kube
 
 
-async def _load_node_policies(settings: Settings, api_url: str) -> SavedPolicies:
-    """Enforce the Node policies from before a reboot. This needs neither the Kubernetes API nor OVS."""
+async def _load_node_policies(supervisor: Supervisor, settings: Settings, api_url: str) -> SavedPolicies:
+    """Enforce the saved Node policies. This needs neither the Kubernetes API nor OVS."""
     saved = SavedPolicies(settings.state_dir, TABLE, boot_exemptions(settings, api_url))
     if not settings.gates.enabled("NodeNetworkPolicy"):
         if await saved.discard():
             await remove_table()  # the host may have loaded it, and it may block the Kubernetes API
-    elif not PolicyDisk(settings.run_dir / _POLICIES).has_state:  # which is never older than the saved rules
-        await saved.load()
+    else:
+        await saved.guard(supervisor, has_booted=not PolicyDisk(settings.run_dir / _POLICIES).has_state)
     return saved
 
 

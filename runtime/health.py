@@ -28,6 +28,7 @@ from runtime.loopclock import loop_time
 logger = log.get(__name__)
 
 LASTING = 60.0  # seconds; a restart of Open vSwitch, a controller or kube-apiserver takes less
+REMEMBERED = 3600.0  # seconds for which an `Incident` is reported
 
 _FINDINGS = metrics.define(
     "gauge",
@@ -114,6 +115,19 @@ class Outage:
     def findings(self) -> Iterator[Finding]:
         if self._finding is not None and loop_time() - self._since >= self._grace:
             yield self._finding
+
+
+class Incident:
+    """Reports a problem that is over, but that the user must learn of, for ``REMEMBERED`` seconds."""
+
+    def __init__(self) -> None:
+        self._times: dict[Finding, float] = {}
+
+    def report(self, finding: Finding) -> None:
+        self._times[finding] = loop_time()
+
+    def findings(self) -> list[Finding]:
+        return [finding for finding, time in self._times.items() if loop_time() - time < REMEMBERED]
 
 
 class _Collector(Collector):

@@ -43,7 +43,7 @@ class NftCrashed(NftError):
 
 
 class ProtectionLost(Exception):
-    """The owner of the protected copies has exited, and the kernel has deleted them."""
+    """The owner of the protected copies has exited or hangs, so only the original table can change."""
 
 
 async def version() -> str:
@@ -82,6 +82,7 @@ class Table:
         self._makers: set[int] = set()  # ports of writers that are not yet judged
         self._disturbed = False
         self._disturbances = 0
+        self.foreign_changes = 0  # by other processes; unlike ``disturbed``, it ignores lost events
         self._listen: Callable[[], None] = lambda: None
         self._notify: Callable[[], None] = lambda: None
         self._applied = ""
@@ -116,6 +117,13 @@ class Table:
     async def has_chain(self, name: str) -> bool:
         """Raises like ``replace``."""
         return f"chain {name} {{".encode() in await _run("", "--terse", "list", "table", *self.name.split())
+
+    async def contains(self, text: str) -> bool:
+        """Return whether a rule of the table or its protected copy has this text. Raises like ``replace``."""
+        for name in (self.name, self.name + COPY_SUFFIX):
+            if text.encode() in await _run("", "--terse", "list", "table", *name.split()):
+                return True
+        return False
 
     async def counters(self) -> list[tuple[int, int]]:
         """Return packets and bytes of each counter without a reason, in order. Raises like ``replace``."""
@@ -199,6 +207,7 @@ class Table:
         makers, runs = self._makers.difference(self.writers), self._runs
         self._makers, self._runs = set(), 0
         self.writers.clear()
+        self.foreign_changes += len(makers - {UNKNOWN_PORT}) > runs
         if len(makers) > runs or UNKNOWN_PORT in makers:
             self._disturbed = True
             self._disturbances += 1

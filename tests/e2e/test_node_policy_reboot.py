@@ -58,6 +58,8 @@ def test_rules_return_without_api_or_controller_and_end_with_the_policy(
     try:
         lab.reboot("node-1")
         wait_until(lambda: has_rule(lab), timeout=180)
+        lab.run_on_node("node-1", ["nft", "flush", "ruleset"])
+        wait_until(lambda: has_rule(lab), timeout=180)
         lab.kill("api", "SIGCONT")  # the probe needs it
         reader.run(CLOSED)
     finally:
@@ -65,6 +67,8 @@ def test_rules_return_without_api_or_controller_and_end_with_the_policy(
         lab.start_process(CONTROLLER)
     reader.run(OPEN)
     wait_until(file.exists, equals=False)
+    for remedy in ("Install the systemd unit", "set protectNFTables"):
+        reader.run(f"kubectl get antreaagentinfo node-1 -o json  # prints: {remedy}")
 
 
 def test_a_damaged_file_is_reported_and_replaced(lab: Lab, reader: LabReader, file: Path) -> None:

@@ -30,6 +30,17 @@ async def supervisor(virtual_time):
     assert health.findings() == []
 
 
+async def test_an_incident_is_reported_for_a_while_after_its_last_occurrence():
+    incident, finding = health.Incident(), Finding("firewall", "It was flushed.")
+    assert incident.findings() == []
+    for _ in range(2):
+        incident.report(finding)
+        await asyncio.sleep(health.REMEMBERED - 1)
+        assert incident.findings() == [finding]
+    await asyncio.sleep(2)
+    assert incident.findings() == []
+
+
 async def test_a_loop_that_keeps_failing_is_a_failure_until_it_succeeds(supervisor):
     work = Work(OSError("no such device"))
     supervisor.start("loop", ReconcileLoop("routes", work, expected=(OSError,), remedy="Add it.").run)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
+from agent.core.nodepolicies.gaps import FLUSH, Gaps, is_enforcing
 from agent.core.nodepolicies.ruleset import Ruleset, check, ruleset
 from agent.core.nodepolicies.saved import SavedPolicies
 from agent.host.hostwatch import HostSubscription
@@ -64,6 +65,9 @@ class NodePolicies:
         self._enabled = enabled
         self._exceptions = exceptions
         self.saved = saved
+        self.gaps = saved.gaps if saved else Gaps()
+        self._has_rules = False  # whether the agent has left rules in the table
+        self._foreign_changes = 0  # that the last write of the whole table has undone
         self._saved_is_loaded = False
         self._incomplete = False  # whether the first full state may be known, but not yet set here
         self._rules: dict[str, PolicyRule] = {}
@@ -169,6 +173,7 @@ class NodePolicies:
         if self.saved is not None:
             supervisor.start("saved-node-policies", self.saved.loop.run)
         if self._enabled:
+            supervisor.start("node-policy-connections", self.gaps.loop.run)
             supervisor.start("node-policies", lambda: self.run(netlink, on_failures))
         else:
             supervisor.start("no-node-policies", remove_table, OnCrash.REPORT)
@@ -177,11 +182,16 @@ class NodePolicies:
         """Repair external changes to the table and retry failures, until cancelled. Calls ``on_failures``
         when ``failures`` changes between commits.
         """
+        await self._take_over()
         netlink.watch.follow(self._concern)
         await netlink.watch.start()
         async with self._one_at_a_time:
             self._present, self._changed = None, True  # earlier changes went unnoticed
         await self._loop.run(on_failures)
+
+    async def _take_over(self) -> None:
+        if self.saved is not None:
+            self._has_rules |= await self.saved.release()
 
     async def _repair(self, on_failures: Callable[[], None]) -> float | None:
         async with self._one_at_a_time:
@@ -215,6 +225,7 @@ class NodePolicies:
             if rules or not self._retaining:  # otherwise the previous agent's table stays
                 await self._replace(await asyncio.to_thread(ruleset, rules, self._exceptions))
                 self.on_enforced(rules)
+                self.gaps.note_enforced(rules)
         except (NftError, OSError, RuntimeError, TimeoutError) as error:  # ``run`` tries again
             reason = f"The nftables table {TABLE} cannot be set: {error}."
             if reason != self._failure:
@@ -241,17 +252,31 @@ class NodePolicies:
 
     async def _replace(self, wanted: Ruleset) -> None:
         """Update the table atomically: patch the sets if only addresses changed, otherwise replace it."""
+        await self._take_over()
         present, self._present = self._present, None
         if not wanted.chains:
             if present != wanted and await self._table.exists():
                 await self._table.remove()
         elif present is None or not wanted.is_like(present) or not await self._patch(present, wanted):
             await self._count(present)
-            await self._table.change(self._table.text(wanted.text()))
-            self._read = {}
-        self._present = wanted
+            await self._write(wanted)
+        self._present, self._has_rules = wanted, bool(wanted.chains)
         if self.saved is not None:
             self.saved.save(wanted.text)
+
+    async def _write(self, wanted: Ruleset) -> None:
+        """Replace the whole table, and tell ``gaps`` whether it was missing."""
+        sockets = await self.gaps.sockets()
+        changes = self._table.foreign_changes
+        # Events also show that only some rules were deleted, or that a flush came just before the last write.
+        was_changed = changes != self._foreign_changes and not Table.protection
+        had_gap = self._has_rules and (was_changed or not await is_enforcing(self._table))
+        await self._table.change(self._table.text(wanted.text()))
+        self._read, self._foreign_changes = {}, changes
+        if had_gap:
+            await self.gaps.note_restored(FLUSH)
+        else:
+            self.gaps.note_changed(sockets)
 
     async def _patch(self, present: Ruleset, wanted: Ruleset) -> bool:
         """Update the address sets. Return whether that succeeded."""

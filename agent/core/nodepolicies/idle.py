@@ -85,7 +85,7 @@ class IdleConnections:
         That includes closed entries: if only the server has sent, the client is still waiting.
         """
         own = {each.ip.packed for each in await self._netlink.call(lambda: local_addresses(Role.ANY))}
-        chains, denied, pace = await asyncio.to_thread(_chains, rules), [], Pace()
+        chains, denied, pace = await asyncio.to_thread(rule_chains, rules), [], Pace()
         async with aclosing(self._table.scan()) as batches:
             async for entries in batches:
                 for entry in entries:
@@ -106,7 +106,7 @@ class IdleConnections:
         return Direction.EGRESS if entry.source in own else Direction.INGRESS
 
 
-def _chains(rules: Iterable[PolicyRule]) -> dict[Direction, RuleChain]:
+def rule_chains(rules: Iterable[PolicyRule]) -> dict[Direction, RuleChain]:
     """Return the rules of each direction, in the order that they have in nftables."""
     installed = []
     for place, rule in enumerate(in_order(each for each in rules if not each.staged)):

@@ -38,6 +38,7 @@ LONGEST_COMMENT = 127
 _ODD = re.compile(r"[^A-Za-z0-9 .,_:/-]")
 
 NEIGHBORS = "nd-router-solicit, nd-router-advert, nd-neighbor-solicit, nd-neighbor-advert"
+ESTABLISHED = "ct state established,related accept"  # the first rule of the chains for new connections
 ESTABLISHED_REPLIES = "ct state established ct direction reply"
 # The socket priority of the probes in ``idle``. It needs a capability, and unlike a mark it selects no route.
 PROBE_PRIORITY = 0x0E61_0001
@@ -149,7 +150,7 @@ def ruleset(rules: Iterable[PolicyRule], exceptions: Iterable[str] = ()) -> Rule
             lines += [
                 f"  chain {prefix}{name} {{",
                 f"    type filter hook {hook} priority filter{' - 1' if staged else ''}; policy accept;",
-                "    ct state established,related accept",
+                f"    {ESTABLISHED}",
                 f'    {device} "lo" accept',
                 f"    icmpv6 type {{ {NEIGHBORS} }} accept",
                 *(f"    {exception} accept" for exception in exceptions),

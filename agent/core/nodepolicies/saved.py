@@ -16,11 +16,16 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from agent.core.nodepolicies.gaps import BOOT, FLUSH, Gaps, is_enforcing
 from agent.core.nodepolicies.ruleset import ESTABLISHED_REPLIES, for_replies
+from agent.host.hostwatch import HostSubscription
+from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.files import replacing
+from runtime.health import Finding
+from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
 
 logger = log.get(__name__)
@@ -46,6 +51,12 @@ class SavedPolicies:
         self._render: Callable[[], str] = str
         self._loaded = self._abandoned = False
         self._writing = threading.Lock()
+        self._guard: asyncio.Task[None] | None = None
+        self._guard_loop = ReconcileLoop("saved-node-policies-guard", self._restore, severity=None)
+        self._guarding = asyncio.Lock()
+        self._has_rules = False  # whether the table has had rules
+        self._is_newest = False  # whether the kernel cannot have newer rules than the file
+        self.gaps = Gaps()
         self.problem = ""
         self.on_problems: Callable[[list[str]], None] = lambda _: None
         self.loop = ReconcileLoop(
@@ -58,13 +69,68 @@ class SavedPolicies:
             severity=None,
         )
 
-    async def load(self, table: Table | None = None) -> bool:
-        """Replace the table with the saved rules, if there are any. Return false if a retry may help."""
+    async def guard(self, supervisor: Supervisor, *, has_booted: bool) -> None:
+        """Enforce the saved rules now, and restore them after a flush until `release`.
+
+        ``has_booted``: no controller has answered since the boot. Otherwise a table that is present stays.
+        """
+        self._is_newest = has_booted
+        if has_booted:
+            await self.load(cause=BOOT)
+        else:
+            with suppress(Retry):
+                await self._restore()
+        self._guard = supervisor.start("saved-node-policies-guard", self._watch)
+
+    def rewrite(self) -> None:
+        """Write the guarded table again, so that it gets a protected copy."""
+        self._table.invalidate()
+        self._guard_loop.trigger_now()
+
+    async def release(self) -> bool:
+        """End `guard`, because the caller writes the table from now on. Return whether it guarded rules."""
+        async with self._guarding:  # a cancelled write could take effect after the caller's
+            guard, self._guard = self._guard, None
+            if guard is not None:
+                guard.cancel()
+                await asyncio.wait([guard])
+            return guard is not None and self._has_rules
+
+    async def _watch(self) -> None:
+        netlink = Netlink()
+        try:
+            netlink.watch.follow(HostSubscription(self._guard_loop.trigger_now, tables=(self._table,)))
+            await netlink.watch.start()
+            await self._guard_loop.run()
+        finally:
+            netlink.close()
+
+    async def _restore(self) -> None:
+        async with self._guarding:
+            if not await self.exists():
+                return
+            if not (self._table.disturbed() and self._is_newest):
+                with suppress(OSError):  # loading reports it
+                    if await is_enforcing(self._table):
+                        self._has_rules = True
+                        return
+            if not await self.load():
+                raise Retry
+
+    async def load(self, table: Table | None = None, cause: Finding = FLUSH) -> bool:
+        """Replace the table with the saved rules, if there are any. Return false if a retry may help.
+
+        ``cause`` is reported if the table was missing.
+        """
         table = table or self._table
         try:
             script, outdated = await asyncio.to_thread(self._read)
             if script and not (outdated and await table.exists()):  # then the kernel may have newer rules
+                was_missing = not await is_enforcing(table)
                 await table.change(self._with_exemptions(script))
+                self._has_rules = self._is_newest = True
+                if was_missing or cause is BOOT:  # an earlier agent may have loaded it, and then exited
+                    await self.gaps.note_restored(cause if was_missing else None)
                 if not self._loaded:
                     logger.info("Enforcing the Node policies in %s until a controller answers", self._path)
                 self._loaded = True

@@ -27,6 +27,7 @@ from agent.features.networkpolicy.metrics import AgentCollector
 from agent.net.model import ServiceName
 from apis.antrea.drops import DropReason
 from runtime import log
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
@@ -78,6 +79,7 @@ class NetworkPolicies(Feature, DropCounter):
         self._end_denied_connections()
         exempt = exempt_ports(config, agent.node.traffic_mode, agent.node.egress)
         self._idle = IdleConnections(agent.host, exempt["tcp"])
+        agent.rules.gaps.exempt = exempt
         agent.rules.on_enforced = self._idle.note_enforced
         self.metric_collectors = [
             AgentCollector(agent.interfaces, agent.policies, agent.switch.programmer, self._packets)
@@ -122,6 +124,9 @@ class NetworkPolicies(Feature, DropCounter):
 
     def dropped(self) -> Counter[DropReason]:
         return self._packets.dropped()
+
+    def findings(self) -> list[Finding]:
+        return self.agent.rules.gaps.incident.findings()
 
     def _has_stale_rules(self) -> bool:
         return bool(self._switch.programmer.unclaimed_conjunctions()) or self.agent.rules.has_outdated_peers
