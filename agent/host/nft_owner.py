@@ -6,6 +6,8 @@ deletes the table when that socket closes. So this process runs the agent's nft 
 It serves one agent at a time, which stays connected while it runs. Messages are the frames of
 ``runtime.worker``. The agent sends the path of its CNI socket, and then scripts. The response to a script is
 its error, or an empty string. These Pods keep running through upgrades, so the protocol must stay compatible.
+
+If this process hangs, the agent creates the file ``UNRESPONSIVE``, which fails the Pod's liveness probe.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ from agent.host.nft import isolated
 from runtime import log, worker
 
 SOCKET = Path("nftables", "owner.sock")  # in the agent's run directory
+UNRESPONSIVE = SOCKET.with_name("unresponsive")
 TIMEOUT = 60  # seconds for one script
 _CHECK_INTERVAL = 0.5  # seconds
 _CHECKS_BEFORE_RELEASE = 3  # a killed agent's connection can close just before its CNI socket
@@ -92,7 +95,10 @@ class Owner:
                 self._cni_socket = worker.receive(requests, bytes)
                 logger.info("An agent has connected")
                 while True:
-                    self._run(worker.receive(requests, str), connection)
+                    script = worker.receive(requests, str)
+                    if is_closed(connection):  # the agent has given up, and may have written newer rules
+                        raise EOFError
+                    self._run(script, connection)
             except (EOFError, ConnectionError):
                 logger.info("The agent has disconnected; its protected tables stay")
             except msgspec.DecodeError as error:
@@ -112,10 +118,18 @@ class Owner:
             sys.exit(f"libnftables exited with status {status}; the agent protects its tables again later")
 
 
+def is_closed(connection: socket.socket) -> bool:
+    """Return whether the other process has closed the connection."""
+    poll = select.poll()
+    poll.register(connection, select.POLLRDHUP)
+    return bool(poll.poll(0))
+
+
 def _listen(path: Path) -> socket.socket:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.parent.chmod(0o700)
     path.unlink(missing_ok=True)
+    path.with_name(UNRESPONSIVE.name).unlink(missing_ok=True)
     return socket.create_server(str(path), family=socket.AF_UNIX)
 
 

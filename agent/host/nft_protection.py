@@ -3,31 +3,42 @@
 The copies belong to the process of ``nft_owner``, and the kernel deletes them when it exits. So the agent
 needs both tables: the original outlives every process, and the copy outlives ``nft flush ruleset``. One
 transaction changes both. While the owner is down, the agent changes only the originals.
+
+It does the same while the owner hangs. Packets then still pass through the outdated copies, which only the
+owner's exit can delete. So the agent has kubelet restart the owner.
 """
 
 from __future__ import annotations
 
 import asyncio
 import re
-import select
 import socket
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
 from agent.host import netlink_framing as framing
-from agent.host.nft import NftError, ProtectionLost, Table, isolated
+from agent.host import nft, nft_netlink
+from agent.host.nft import COPY_SUFFIX, NftError, ProtectionLost, Table, isolated
 from agent.host.nft_copies import with_copy
-from agent.host.nft_owner import SOCKET, TIMEOUT
-from runtime import log, worker
+from agent.host.nft_owner import SOCKET, UNRESPONSIVE, is_closed
+from runtime import health, log, worker
 from runtime.errors import ConfigurationError
 from runtime.tasks import OnCrash, Supervisor
 
+TIMEOUT = 2 * nft.TIMEOUT  # for a change of two tables
 _POLL_INTERVAL = 0.5  # seconds
 TRIAL = "antrea-owner-trial"  # stays if the agent is killed, so nothing else may use the name
 _GET_TABLE, _INET = 0xA01, 1  # NFT_MSG_GETTABLE, NFPROTO_INET
 _TABLE_NAME, _TABLE_OWNER = 1, 7  # NFTA_TABLE_*
+
+HUNG = health.Finding(
+    "nftables-protection",
+    "antrea-nftables does not respond. The agent changes its nftables tables without protection, and their "
+    "outdated protected copies can still drop or translate packets.",
+    "If kubelet does not restart that container within a minute, delete the Node's antrea-nftables Pod.",
+)
 
 logger = log.get(__name__)
 
@@ -39,7 +50,7 @@ class OwnerConnection:
         self.port = 0
         self._socket = connection
         self._thread = ThreadPoolExecutor(1, "nftables")  # also reads the responses to cancelled calls
-        self._recovery: Future[None] | None = None  # done when the owner responds again after a timeout
+        self.has_timed_out = False
 
     async def start(self, cni_socket: Path) -> None:
         """Wait for any earlier agent to disconnect, and learn ``port``. Raises like ``change``."""
@@ -56,17 +67,22 @@ class OwnerConnection:
         await self._call(greet)
 
     async def change(self, table: str, commands: str) -> None:
-        """Run the commands on the table and its copy. Raises NftError, ProtectionLost or TimeoutError."""
+        """Run the commands on the table and its copy. Raises NftError or ProtectionLost."""
         try:
             await self._call(lambda: self._exchange(with_copy(table, commands)))
         except NftError as error:
             raise NftError(f"table {table}: {error}") from None
 
+    async def delete_copy(self, table: str) -> None:
+        """Raises like ``change``."""
+        copy = table + COPY_SUFFIX
+        await self._call(
+            lambda: self._exchange(isolated(f"table {copy} {{ flags owner; }}\ndelete table {copy}"))
+        )
+
     async def wait_closed(self) -> None:
-        """Wait until the owner has exited."""
-        poll = select.poll()
-        poll.register(self._socket, select.POLLRDHUP)
-        while not poll.poll(0):
+        """Wait until the owner has exited, or has not responded in time."""
+        while not is_closed(self._socket):
             await asyncio.sleep(_POLL_INTERVAL)
 
     def close(self) -> None:
@@ -75,13 +91,15 @@ class OwnerConnection:
         self._thread.shutdown(wait=False)
 
     async def _call(self, function: Callable[[], None]) -> None:
-        """Run a function in the thread. Fail at once if the owner is hung: Pod policies wait for this."""
-        if self._recovery is None or self._recovery.done():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(TIMEOUT):
-                    return await asyncio.wrap_future(self._thread.submit(function))
-            self._recovery = self._thread.submit(lambda: None)
-        raise TimeoutError(f"antrea-nftables has not responded within {TIMEOUT} s")
+        """Run a function in the thread. A timeout fails all other calls too: Pod policies wait for them."""
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                await asyncio.wrap_future(self._thread.submit(function))
+        except TimeoutError:
+            self.has_timed_out = True
+            with suppress(OSError):  # it is closed already
+                self._socket.shutdown(socket.SHUT_RDWR)
+            raise ProtectionLost(f"antrea-nftables has not responded within {TIMEOUT:g} s") from None
 
     def _exchange(self, script: str) -> None:
         try:
@@ -117,25 +135,27 @@ class Protector:
         self._path, self._cni_socket = run_dir / SOCKET, cni_socket
         self._rewrite_tables = rewrite_tables
         self._connection: OwnerConnection | None = None
-        self._warned = False
+        self._unresponsive = run_dir / UNRESPONSIVE
+        self._warned = self._is_hung = False
+
+    def findings(self) -> list[health.Finding]:
+        return [HUNG] if self._is_hung else []
 
     async def connect(self) -> None:
-        """Connect, unless the owner is down. Raises ConfigurationError."""
+        """Connect, unless the owner is down or hangs. Raises ConfigurationError."""
         try:
             self._connection = OwnerConnection(await asyncio.to_thread(_connect, self._path))
             await self._connection.start(self._cni_socket)
+            await self._delete_orphans(self._connection)
+        except (BlockingIOError, TimeoutError):  # its queue of connections is full
+            await self._request_restart()
         except (FileNotFoundError, ConnectionError, ProtectionLost):
-            await self.close()
+            await self._disconnect()
             if not self._warned:
                 logger.warning(
                     "protectNFTables has no effect until the Pod antrea-nftables runs on this Node"
                 )
             self._warned = True
-        except TimeoutError as error:
-            raise ConfigurationError(
-                f"protectNFTables cannot start: {error}. Stop any other agent on this Node, "
-                "or delete the Node's antrea-nftables Pod."
-            ) from None
         except (NftError, OSError) as error:
             raise ConfigurationError(
                 f"protectNFTables cannot start: {error}. It needs Linux 5.12 or later, and antrea-nftables "
@@ -143,16 +163,41 @@ class Protector:
             ) from error
         else:
             logger.info("antrea-nftables protects the nftables tables")
-            Table.protection, self._warned = self._connection, False
+            Table.protection, self._warned, self._is_hung = self._connection, False, False
             self._rewrite_tables()
 
     async def reconnect_forever(self) -> None:
-        while True:
-            if self._connection:
-                await self._connection.wait_closed()
-                await self.close()
-            await asyncio.sleep(_POLL_INTERVAL)
-            await self.connect()
+        with health.reporting(self.findings):
+            while True:
+                if self._connection:
+                    await self._connection.wait_closed()
+                    await self._disconnect()
+                await asyncio.sleep(_POLL_INTERVAL)
+                await self.connect()
+
+    async def _disconnect(self) -> None:
+        has_timed_out = self._connection is not None and self._connection.has_timed_out
+        await self.close()
+        if has_timed_out:
+            await self._request_restart()
+        else:
+            self._is_hung = False
+
+    async def _request_restart(self) -> None:
+        if not self._is_hung:
+            logger.error("%s %s", HUNG.cause, HUNG.remedy)
+        self._is_hung = True
+        with suppress(OSError):  # the finding names another remedy
+            await asyncio.to_thread(self._unresponsive.touch)
+
+    async def _delete_orphans(self, connection: OwnerConnection) -> None:
+        """Delete the copies of the tables that were removed while the owner hung."""
+        if not (self._is_hung or await asyncio.to_thread(self._unresponsive.exists)):
+            return
+        tables = {" ".join(each) for each in await asyncio.to_thread(nft_netlink.list_tables)}
+        for table in {each.removesuffix(COPY_SUFFIX) for each in tables if " antrea" in each} - tables:
+            await connection.delete_copy(table)
+        await asyncio.to_thread(self._unresponsive.unlink, missing_ok=True)
 
     async def close(self) -> None:
         connection, self._connection, Table.protection = self._connection, None, None

@@ -28,6 +28,13 @@ spec:
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           command: [start_nft_owner]
+          # The agent creates this file when the process does not respond.
+          livenessProbe:
+            exec: {command: [test, "!", -e, /var/run/antrea/nftables/unresponsive]}
+            timeoutSeconds: 10
+            periodSeconds: 10
+            failureThreshold: 2
+            terminationGracePeriodSeconds: 1
           resources: {requests: {cpu: 5m, memory: 32Mi}}
           securityContext:
             allowPrivilegeEscalation: false

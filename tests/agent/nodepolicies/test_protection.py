@@ -5,12 +5,15 @@ import signal
 import socket
 import subprocess
 import sys
-from contextlib import ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 import pytest_asyncio
+import yaml
 
+from agent.core.nodepolicies.gaps import FLUSH
 from agent.core.nodes.requirements import check_packet_filter
 from agent.features.encryption import guard
 from agent.host import nft_owner, nft_protection
@@ -19,7 +22,7 @@ from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.host.nft_protection import TRIAL, protect_tables
 from agent.net.model import Action, ServicePort
-from runtime import worker
+from runtime import health, worker
 from runtime.tasks import Supervisor
 from tests.agent.nodepolicies.test_packets import (  # noqa: F401
     ADDRESSES,
@@ -38,6 +41,7 @@ from tests.support.waiting import eventually
 # ruff: noqa: F811
 pytestmark = pytest.mark.lab
 
+MANIFEST = Path(__file__).parents[3] / "deploy/components/nftables-owner/owner.yaml"
 OTHER = ADDRESSES["other"][:1]
 
 
@@ -105,6 +109,24 @@ async def test_a_flush_leaves_the_latest_rules_in_force(hosts, policies, nft):
     await policies.commit()
     assert connect(hosts, "other", "node", 80) == "connected"
     assert nft("list tables") == ""
+
+
+async def test_a_starting_agent_protects_the_saved_rules(hosts, supervisor, nft, run_dir, tmp_path):
+    node = Node(hosts, tmp_path)
+    await node.save_and_reboot(REJECT_80)
+    await Table("inet antrea-policies").remove()  # a reboot deletes the copy too
+    await supervisor.close(60)
+    saved, agent = node.saved(), Supervisor()
+    try:
+        await saved.guard(agent, has_booted=True)
+        async with protecting(run_dir, saved.rewrite):
+            await eventually(lambda: "antrea-policies-protected" in nft("list tables"))
+            nft("flush ruleset")
+            assert node.closed_ports() == [80]
+            await eventually(lambda: "table inet antrea-policies\n" in nft("list tables"))
+            assert FLUSH not in saved.gaps.incident.findings()
+    finally:
+        await agent.close()
 
 
 async def test_saved_rules_are_protected_until_a_controller_replaces_them(hosts, nft, tmp_path):
@@ -297,20 +319,47 @@ async def test_an_invalid_request_changes_nothing(supervisor, nft, run_dir, data
         assert nft("list ruleset").count("chain own") == 2
 
 
-async def test_only_the_first_change_waits_for_a_hung_owner(owner, nft, monkeypatch):
-    table = Table("inet antrea-own")
-    owner.send_signal(signal.SIGSTOP)
-    for timeout in (0.1, 3600):
-        monkeypatch.setattr(nft_protection, "TIMEOUT", timeout)
-        with pytest.raises(TimeoutError, match="has not responded"):
-            await asyncio.wait_for(table.replace("chain first {\n}\n"), stretched(10))
+def is_live(run_dir):
+    """Run the liveness probe of the DaemonSet."""
+    manifest = yaml.safe_load(MANIFEST.read_text())
+    command = manifest["spec"]["template"]["spec"]["containers"][0]["livenessProbe"]["exec"]["command"]
+    return subprocess.call([word.replace("/var/run/antrea", str(run_dir)) for word in command]) == 0
 
-    owner.send_signal(signal.SIGCONT)
-    async with asyncio.timeout(stretched(60)):
-        while nft("list ruleset").count("chain second") != 2:
-            await asyncio.sleep(0.1)
-            with suppress(TimeoutError):
-                await table.replace("chain second {\n}\n")
+
+@pytest.mark.parametrize("agent_restarts", [False, True])
+@pytest.mark.parametrize("ending", [signal.SIGKILL, signal.SIGCONT], ids=["restarted", "resumed"])
+async def test_tables_change_while_the_owner_hangs_and_its_probe_fails(
+    supervisor, owner, start_owner, nft, run_dir, monkeypatch, agent_restarts, ending
+):
+    table, removed = Table("inet antrea-own"), Table("inet antrea-removed")
+    for each in (table, removed):
+        await each.replace("chain first {\n}\n")
+    assert is_live(run_dir)
+    owner.send_signal(signal.SIGSTOP)
+    async with AsyncExitStack() as stack:
+        with monkeypatch.context() as patch:
+            patch.setattr(nft_protection, "TIMEOUT", 0.1)
+            if agent_restarts:
+                await supervisor.close(60)
+                await stack.enter_async_context(protecting(run_dir))
+            await table.replace("chain second {\n}\n")
+        await table.replace("chain third {\n}\n")
+        await removed.remove()
+        assert "chain third" in nft("list table inet antrea-own")
+        await eventually(lambda: is_live(run_dir), equals=False)
+        assert nft_protection.HUNG in health.findings()
+
+        owner.send_signal(ending)
+        if ending == signal.SIGKILL:
+            owner.wait()
+            await start_owner()
+        await eventually(lambda: Table.protection, timeout=120)
+        assert is_live(run_dir)
+        assert nft_protection.HUNG not in health.findings()
+        assert "chain second" not in nft("list ruleset")
+        assert "antrea-removed" not in nft("list tables")
+        await table.replace("chain fourth {\n}\n")
+        assert nft("list ruleset").count("chain fourth") == 2
 
 
 async def test_an_agent_that_exits_while_it_connects_does_not_block_the_next(supervisor, run_dir):
