@@ -16,6 +16,7 @@ from agent.host.firewall import nftables
 from agent.host.nft import Table
 from apis.antrea.agentinfos import AgentCondition
 from runtime import log
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 logger = log.get(__name__)
@@ -45,6 +46,9 @@ class HostNetwork(Feature):
         proc = Path("/", self.agent.settings.config.host_proc_path_prefix, "proc")
         if runtime := containerruntime.find(proc):
             supervisor.start("host-ports", HostPorts(runtime, self.agent.interfaces, self._report).loop.run)
+
+    def findings(self) -> list[Finding]:
+        return self._firewall.incident.findings()
 
     def _report(self, reporter: str, problems: list[str]) -> None:
         if not self._problems:  # a Node without a firewall has no such condition

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from agent.features.hostnetwork.traffic import allowed_traffic, sample_packets, 
 from agent.host.firewall.reconciler import Firewall
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Finding, Incident, Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry
 
@@ -23,6 +24,16 @@ POLL = 1.0  # seconds
 # A check reads all chains, and kube-proxy can have thousands and change them constantly.
 CHECK_CPU_SHARE = 0.01
 MAX_CHECK_PAUSE = 60.0  # seconds
+
+
+def reload_finding(losses: Iterable[str]) -> Finding:
+    lost = "; ".join(sorted(losses))
+    return Finding(
+        "firewalld-reload",
+        f"The agent has reloaded firewalld to add its zone, and could not restore {lost}.",
+        "Add lost entries and rules again with firewall-cmd, and remove the settings that should expire.",
+        Severity.WARNING,
+    )
 
 
 class FirewallController:
@@ -43,6 +54,7 @@ class FirewallController:
             "firewall-check", self._check, at_start=False, resync=MAX_CHECK_PAUSE, severity=None
         )
         self._peers: list[NodeFacts] | None = None
+        self.incident = Incident()
         self._reported = False
         self._tracking = False  # the result of the last check
         self._removal_errors: list[str] = []
@@ -72,6 +84,11 @@ class FirewallController:
             allowed = await asyncio.to_thread(allowed_traffic, settings, node, self._peers)
         errors = await asyncio.to_thread(self._firewall.reconcile, allowed)
         self._checks.trigger()
+        if losses := self._firewall.losses:
+            finding = reload_finding(losses)
+            logger.warning("%s %s", finding.cause, finding.remedy)
+            self.incident.report(finding)
+            losses.clear()
         if allowed and self._firewall.detected:  # otherwise the administrator manages the rules
             self._report("rules", errors)
         elif errors != self._removal_errors:

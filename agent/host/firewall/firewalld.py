@@ -11,8 +11,8 @@ on the host, such as the one in kube-proxy's image.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -23,6 +23,9 @@ from jeepney.io.blocking import DBusConnection, open_dbus_connection
 from jeepney.wrappers import unwrap_msg
 
 from agent.host.firewall.allowed import Allowed
+from runtime import log
+
+logger = log.get(__name__)
 
 ZONE, HOST_POLICY = "antrea", "antrea-to-host"
 TIMEOUT = 60.0  # seconds; a call waits for a reload in progress
@@ -44,6 +47,8 @@ _LISTS = _ACCESS | {
     **dict.fromkeys(("ingress_zones", "egress_zones"), "as"),
 }
 _FLAGS = ("masquerade", "forward", "icmp_block_inversion")
+_DIRECT = {"Chain": "sss", "Rule": "sssias", "Passthrough": "sas"}  # D-Bus types, in the order of creation
+_WITHOUT_TIMEOUT = {"interfaces", "sources", "ingress_zones", "egress_zones", "forward"}
 _ACCEPT_ALL = [
     f'rule priority="32767" family="{family}" source address="{cidr}" accept'
     for family, cidr in (("ipv4", "0.0.0.0/0"), ("ipv6", "::/0"))
@@ -51,15 +56,18 @@ _ACCEPT_ALL = [
 
 
 @contextmanager
-def connect(host: Path) -> Iterator[Firewalld]:
-    """Connect to the system bus of the host whose /proc is below ``host``. All failures raise OSError."""
+def connect(host: Path, on_loss: Callable[[str], None] = lambda _: None) -> Iterator[Firewalld]:
+    """Connect to the system bus of the host whose /proc is below ``host``. All failures raise OSError.
+
+    ``on_loss`` gets a description of each runtime setting that the reload may not have kept.
+    """
     init = host / "proc/1"
     if not os.path.samefile(init / "ns/net", "/proc/thread-self/ns/net"):
         raise OSError(f"{init} is in another network namespace, so its D-Bus is not this Node's")
     address = "unix:path=" + quote(f"{init}/root/run/dbus/system_bus_socket")
     try:
         with open_dbus_connection(address, auth_timeout=10) as connection:
-            yield Firewalld(connection)
+            yield Firewalld(connection, on_loss)
     except (AuthenticationError, DBusErrorResponse, OSError) as error:
         raise OSError(f"D-Bus request failed: {str(error)[:300] or 'timed out'}") from error
 
@@ -73,8 +81,9 @@ def remove_files(host: Path) -> None:
 
 
 class Firewalld:
-    def __init__(self, connection: DBusConnection) -> None:
+    def __init__(self, connection: DBusConnection, on_loss: Callable[[str], None] = lambda _: None) -> None:
         self._connection = connection
+        self._on_loss = on_loss
 
     def accept(self, allowed: Allowed) -> bool:
         """Update the zone and the policies, and return whether they changed."""
@@ -135,12 +144,49 @@ class Firewalld:
             self._call("config.policy.update", changes, path=path)
 
     def _reload(self) -> None:
-        """Reload, and restore the runtime settings of zones and policies: one may keep SSH open."""
-        before = {key: self._get(*key) for key in self._objects()}
+        """Reload, and restore the runtime settings: one may keep SSH open, or an attacker out."""
+        objects = {key: self._get(*key) for key in self._objects()}
+        sets = {name: self._call("ipset.getIPSetSettings", name) for name in self._call("ipset.getIPSets")}
+        direct = self._direct()
         self._call("reload")
-        for key in before.keys() & self._objects():
-            lists = {name: before[key].get(name, []) for name in _LISTS}
-            self._set(*key, lists | {name: before[key].get(name, False) for name in _FLAGS})
+        for key in objects.keys() & self._objects():
+            with self._restoring(f"the runtime settings of the {' '.join(key)}"):
+                self._restore_object(*key, objects[key])
+        for name, (*_, options, entries) in sets.items():
+            if options.get("timeout", "0") != "0":  # firewalld does not list its entries
+                self._on_loss(f"the entries of the IP set {name}")
+                continue
+            with self._restoring(f"the entries of the IP set {name}"):
+                if set(entries) != set(self._call("ipset.getEntries", name)):
+                    self._call("ipset.setEntries", name, entries, types="sas")
+        present = self._direct()
+        changes = [("remove", *each) for each in reversed(present) if each not in direct]
+        for verb, kind, item in changes + [("add", *each) for each in direct if each not in present]:
+            with self._restoring("some direct rules"):
+                self._call(f"direct.{verb}{kind}", *item, types=_DIRECT[kind])
+
+    @contextmanager
+    def _restoring(self, subject: str) -> Iterator[None]:
+        """Report a refusal and continue, because a retry would not know the earlier settings."""
+        try:
+            yield
+        except DBusErrorResponse as error:
+            logger.warning("Failed to restore %s after reloading firewalld: %s", subject, error)
+            self._on_loss(subject)
+
+    def _restore_object(self, kind: str, name: str, before: Mapping[str, Any]) -> None:
+        settings = {key: before.get(key, []) for key in _LISTS}
+        settings |= {key: before.get(key, False) for key in _FLAGS}
+        may_expire = _changes(self._get(kind, name), settings).keys() - _WITHOUT_TIMEOUT
+        self._set(kind, name, settings)
+        if may_expire:  # firewalld does not tell which settings have a timeout
+            self._on_loss(f"any timeouts of the runtime settings in the {kind} {name}")
+
+    def _direct(self) -> list[tuple[str, tuple[Any, ...]]]:
+        """Return the kind and the arguments of each direct chain, rule and passthrough."""
+        with suppress(DBusErrorResponse):  # the interface is deprecated
+            return [(kind, item) for kind in _DIRECT for item in self._call(f"direct.getAll{kind}s")]
+        return []
 
     def _objects(self) -> list[tuple[str, str]]:
         methods = {"zone": "zone.getZones", "policy": "policy.getPolicies"}
@@ -155,13 +201,13 @@ class Firewalld:
             self._call(f"{kind}.set{_METHODS[kind]}", name, changes)
         return bool(changes)
 
-    def _call(self, method: str, *arguments: object, path: str = "") -> Any:
+    def _call(self, method: str, *arguments: object, path: str = "", types: str = "") -> Any:
         interface, _, member = f"{_NAME}.{method}".rpartition(".")
         path = path or (_CONFIG if method.startswith("config.") else _PATH)
-        return self._send(DBusAddress(path, _NAME, interface), member, *arguments)
+        return self._send(DBusAddress(path, _NAME, interface), member, *arguments, types=types)
 
-    def _send(self, address: DBusAddress, member: str, *arguments: object) -> Any:
-        signature = "".join("s" if isinstance(each, str) else "a{sv}" for each in arguments)
+    def _send(self, address: DBusAddress, member: str, *arguments: object, types: str = "") -> Any:
+        signature = types or "".join("s" if isinstance(each, str) else "a{sv}" for each in arguments)
         message = new_method_call(address, member, signature or None, arguments)
         message.header.flags |= MessageFlag.no_auto_start  # a stopped firewalld must stay stopped
         reply = unwrap_msg(self._connection.send_and_get_reply(message, timeout=TIMEOUT))

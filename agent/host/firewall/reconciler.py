@@ -28,6 +28,7 @@ class Firewall:
         self._accepting = False
         self._tables: dict[Backend, FilterTable] = {}
         self._firewalld_state: object = None  # for which firewalld was last reconciled
+        self.losses: set[str] = set()  # the runtime settings that the agent's reload of firewalld has lost
         self.detected = False  # whether the host has had an iptables filter table or firewalld
 
     @staticmethod
@@ -86,7 +87,7 @@ class Firewall:
         if state == self._firewalld_state:
             return
         self._firewalld_state = None
-        with firewalld.connect(self._host) as daemon:
+        with firewalld.connect(self._host, self.losses.add) as daemon:
             self._ipv6_rpfilter = daemon.ipv6_rpfilter()
             if daemon.remove() if allowed is None else daemon.accept(allowed):
                 logger.info("Updated Antrea's zone and policies in firewalld")

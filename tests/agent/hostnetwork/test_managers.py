@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.features.hostnetwork.firewall import reload_finding
 from agent.host.firewall.allowed import MAX_NODE_CIDRS, covering_cidrs
 from agent.host.firewall.reconciler import Firewall
 from tests.agent.hostnetwork.network import ALLOWED, NODE, PEER, REMOTE, Network, add_egress_subnet, connects
@@ -176,6 +177,52 @@ def test_firewalld(net: Network, machine: Machine, host: Path) -> None:
         assert net.reconcile(None)[0].startswith("Cannot configure firewalld")
 
 
+def test_firewalld_keeps_runtime_direct_rules_and_ip_sets_and_names_what_it_loses(
+    net: Network, machine: Machine
+) -> None:
+    def runtime_settings() -> list[str]:
+        queries = [f"--direct --get-all-{kind}" for kind in ("chains", "rules", "passthroughs")]
+        return [machine.run(f"firewall-cmd {each}") for each in (*queries, "--ipset=banned --get-entries")]
+
+    def closed_ports() -> list[int]:
+        return [
+            port
+            for port in (6443, 10350)
+            if not connects(net.outside.path, net.node.path, NODE[0], port, expected=False)
+        ]
+
+    for command in (
+        "--new-ipset=banned --type=hash:ip",
+        "--ipset=banned --add-entry=198.51.100.1",
+        "--new-ipset=expiring --type=hash:ip --option=timeout=600",
+        "--direct --add-rule ipv4 filter INPUT 1 -p tcp --dport 25 -j DROP",
+    ):
+        machine.run(f"firewall-offline-cmd {command}")
+    with machine.firewalld():
+        machine.run("iptables -N foreign")  # the reload deletes it, so that a rule cannot be restored
+        for command in (
+            "--add-port=6443/tcp --timeout=1h",
+            "--ipset=banned --remove-entry=198.51.100.1",
+            "--ipset=banned --add-entry=198.51.100.2",
+            "--direct --remove-rule ipv4 filter INPUT 1 -p tcp --dport 25 -j DROP",
+            "--direct --add-chain ipv4 filter bans",
+            "--direct --add-rule ipv4 filter bans 0 -p tcp --dport 6443 -j REJECT",
+            "--direct --add-rule ipv4 filter INPUT 0 -j bans",
+            "--direct --add-passthrough ipv4 -I INPUT -p tcp --dport 10350 -j REJECT",
+        ):
+            machine.run(f"firewall-cmd {command}")
+        before = runtime_settings()
+        machine.run("firewall-cmd --direct --add-rule ipv4 filter INPUT 2 -j foreign")
+        assert net.reconcile() == []
+        assert runtime_settings() == before
+        assert closed_ports() == [6443, 10350]
+        assert "198.51.100.2" in machine.run("nft list set inet firewalld banned")
+        assert reload_finding(net.firewall.losses).cause.endswith(
+            "could not restore any timeouts of the runtime settings in the zone public; some direct rules; "
+            "the entries of the IP set expiring."
+        )
+
+
 def test_firewalld_stays_open_to_nodes_after_a_reload_and_during_a_join(
     net: Network, machine: Machine
 ) -> None:
@@ -211,6 +258,7 @@ def test_firewalld_filter_that_drops_egress_replies_is_reported(
     net.node.run("sysctl", "net.ipv4.conf.eth0.rp_filter=2")
     with machine.firewalld():
         assert_repaired(net)
+        assert net.firewall.losses == set()
         add_egress_subnet(net)
         assert not connects(net.pod.path, net.outside.path, REMOTE[1], expected=False)
         [problem] = net.reconcile()
