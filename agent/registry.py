@@ -16,7 +16,7 @@ from agent.features.bandwidth.feature import PodBandwidth
 from agent.features.bgp.feature import BGP
 from agent.features.conntracksettings.feature import ConntrackSettings
 from agent.features.drops.feature import Drops
-from agent.features.earlypods.feature import EarlyPods
+from agent.features.earlypods.feature import EarlyPods, ForeignPods
 from agent.features.egress.feature import Egress
 from agent.features.encryption.ipsec.feature import IPsec
 from agent.features.encryption.wireguard.feature import WireGuard
@@ -89,6 +89,7 @@ FEATURES: tuple[type[Feature], ...] = (
     FileUploads,
     PacketCapture,
     EarlyPods,
+    ForeignPods,
     UpstreamLeftovers,
 )
 

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from apis.antrea.agentinfos import NOT_CONNECTED
 from apis.antrea.health import (
     ANNOTATION,
     CONNECTIVITY,
@@ -110,9 +111,12 @@ def findings(info: Document, running: Container[str] | None = None) -> list[Find
 def for_installation(found: Iterable[Finding]) -> list[Finding]:
     """Turn all but the essential failures into warnings.
 
-    A full address pool or a router that is down must not stop an upgrade, which may be the remedy.
+    A full address pool or a router that is down must not stop an upgrade, which may be the remedy. Neither
+    must Pods of another plugin, which can be recreated only once the installation works.
     """
     return [
-        each if each.component == HEARTBEAT or has_condition(each) else replace(each, severity="warning")
+        each
+        if each.component == HEARTBEAT or (has_condition(each) and not each.cause.startswith(NOT_CONNECTED))
+        else replace(each, severity="warning")
         for each in found
     ]

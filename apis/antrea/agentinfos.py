@@ -6,6 +6,8 @@ import enum
 from collections.abc import Iterable
 
 NOT_ATTACHABLE = "NotAttachable"  # the reason of PodsProtected for Pods that only a restart can protect
+# How the message of PodsProtected begins on a Node without CNI chaining. antctl recognizes it by this text.
+NOT_CONNECTED = "Running Pods are not connected to Antrea"
 _UNPROTECTED = " Pods without network policies: "
 
 

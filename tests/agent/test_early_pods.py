@@ -1,4 +1,4 @@
-"""Which Pods of a chained Node need a port, and when one without it is reported."""
+"""Which Pods need a port, and when one without it is reported."""
 
 from __future__ import annotations
 
@@ -73,6 +73,7 @@ async def test_the_condition_is_unknown_until_the_first_pods_are_decided() -> No
     assert report.condition()["status"] == "Unknown"
     report.update({POD: NO_VETH})
     assert (report.condition()["status"], report.problems()) == ("Unknown", set())
+    assert report.failed_condition() == {}
     await asyncio.sleep(GRACE + 1)
     report.update({POD: NO_VETH})
     condition = report.condition()
@@ -90,6 +91,7 @@ async def test_pods_that_end_or_briefly_lack_a_port_raise_no_alarm() -> None:
     for number in range(4):
         report.update({ending: NO_VETH, replace(POD, uid=str(number)): NO_VETH})
         assert (report.condition()["status"], report.problems()) == ("True", set())
+        assert report.failed_condition() == {}
         await asyncio.sleep(GRACE - 1)
 
 

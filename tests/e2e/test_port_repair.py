@@ -15,11 +15,13 @@ import pytest
 
 from agent.core.statefile import StateFile
 from agent.features.ports.saved import SavedPort
-from client.resources import GROUP_EVENTS, PODS
+from antctl.health.conditions import for_installation, reported
+from apis.antrea.agentinfos import unprotected_pods
+from client.resources import AGENT_INFOS, GROUP_EVENTS, PODS
 from lab.handle import Lab
 from lab.probing import Outcome, Probe, Prober
 from tests.e2e.servicelab import ServiceLab
-from tests.support.findings import published
+from tests.support.findings import antctl_status, published
 from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.waiting import eventually
@@ -356,3 +358,40 @@ async def test_a_pod_that_ends_during_repairs_leaves_nothing_behind(bed: Bed) ->
     await bed.expect("client", bed.pods["two"].ips, {"two"}, times=1)
     assert bed.port not in await bed.run("ovs-vsctl show; ip link")
     assert uid not in await bed.events()
+
+
+async def test_a_pod_of_another_plugin_fails_the_status_but_no_installation(lab: Lab, tmp_path: Path) -> None:
+    """The last test: it leaves the kubelet with that plugin."""
+    config, kubelet = lab.directory.node(NODE).kubelet / "config.json", f"{NODE}/kubelet"
+    original = config.read_text()
+    ipam = {"type": "host-local", "dataDir": str(tmp_path), "ranges": [[{"subnet": "198.51.100.0/24"}]]}
+    other = {"cniVersion": "1.0.0", "name": "other", "plugins": [{"type": "ptp", "ipam": ipam}]}
+
+    async def start_pod(name: str, kubelet_config: str) -> None:
+        lab.stop_process(kubelet)
+        config.write_text(kubelet_config)
+        lab.start_process(kubelet)
+        spec = {"nodeName": NODE, "containers": [{"name": "main", "image": "none"}]}
+        await client.create(PODS.path(namespace="default"), {"metadata": {"name": name}, "spec": spec})
+
+        async def phase() -> str:
+            return json.loads(await client.get(PODS.path(name, "default")))["status"]["phase"]
+
+        await eventually(phase, equals="Running", timeout=120)
+
+    findings = partial(published, lab, NODE, "unprotected-pods")
+    async with lab.client() as client:
+        await start_pod("ordinary", original)
+        await start_pod("early", json.dumps(json.loads(original) | {"cni_config": json.dumps(other)}))
+        [(_, cause)] = await eventually(findings, timeout=120)
+        assert unprotected_pods(cause) == ["default/early"]
+        code, output = await antctl_status(lab)
+        assert (code, "default/early" in output) == (1, True)
+        info = json.loads(await client.get(AGENT_INFOS.path(NODE)))
+        [condition] = [each for each in info["agentConditions"] if each["type"] == "PodsProtected"]
+        assert (condition["status"], condition["message"]) == ("False", cause)
+        assert [each.severity for each in for_installation(reported(info)) if each.cause == cause] == [
+            "warning"
+        ]
+        await client.delete(PODS.path("early", "default"))
+        await eventually(findings, equals=[], timeout=120)

@@ -1,1 +1,1 @@
-"""Attach the Pods that a primary CNI plugin started before Antrea was in its chain."""
+"""Report the Pods that another CNI plugin started without Antrea. With CNI chaining, attach them."""

@@ -1,4 +1,4 @@
-"""On a chained Node, attach the Pods that started without Antrea's plugin, and report those that remain.
+"""Report the Pods that started without Antrea's plugin. On a chained Node, attach them first.
 
 They are attached while they run. Stopping their sandboxes would restart a whole cluster at its installation,
 and evicting them would delete bare Pods, miss static ones, and let every agent evict any Pod. Attaching needs
@@ -22,7 +22,7 @@ from agent.core.policies.readiness import Readiness
 from agent.core.problems import ProblemReporter
 from agent.core.providers import CNIProvider
 from agent.features.earlypods.pods import NetworkedPod, read_pod
-from agent.features.earlypods.report import Obstacle, Report, not_attachable
+from agent.features.earlypods.report import OTHER_PLUGIN, Obstacle, Report, not_attachable
 from agent.features.earlypods.sandboxes import find_sandboxes
 from client.errors import ApiError, ConnectionFailed
 from client.events import Subject, event
@@ -40,6 +40,31 @@ _NO_POLICIES = Obstacle(
     "The agent attaches running Pods once antrea-controller has sent their policies. Check the controller.",
 )
 _NO_SANDBOX = not_attachable("No single veth pair of the Node leads to the Pod's addresses")
+
+
+class ForeignPods(Feature):
+    """Without chaining, a Pod of another plugin has an address and routes that the agent cannot take over."""
+
+    @classmethod
+    def is_enabled(cls, settings: Settings) -> bool:
+        return not settings.traffic_mode.chained
+
+    def __init__(self, agent: Agent) -> None:
+        super().__init__(agent)
+        self._pods = Informer("Pod", read_pod)
+        self._report = Report()
+        self._problems = ProblemReporter(agent.kube, agent.node.name, "unprotected-pods", "v1", "Pod")
+        self._loop = ReconcileLoop("foreign-pods", self._check, resync=PERIOD)
+        agent.conditions.append(self._report.failed_condition)
+
+    def start(self, supervisor: Supervisor) -> None:
+        self.agent.local_pods.add(self._pods)
+        supervisor.start("foreign-pods", self._loop.run)
+        supervisor.start("unprotected-pods", self._problems.run)
+
+    async def _check(self) -> None:
+        self._report.update(dict.fromkeys(_without_port(self.agent, self._pods), OTHER_PLUGIN))
+        self._problems.update(self._report.problems())
 
 
 class EarlyPods(Feature):
@@ -72,11 +97,8 @@ class EarlyPods(Feature):
         supervisor.start("unprotected-pods", self._problems.run)
         supervisor.start("attached-pods", self._events.run)
 
-    def _has_port(self, pod: NetworkedPod) -> bool:
-        return any(map(pod.owns, self.agent.interfaces.for_pod(pod.namespace, pod.name)))
-
     def _without_port(self) -> list[NetworkedPod]:
-        return [pod for pod in self._pods.objects.values() if not self._has_port(pod)]
+        return _without_port(self.agent, self._pods)
 
     async def _reconcile(self) -> float:
         obstacles: dict[NetworkedPod, Obstacle] = {}
@@ -138,6 +160,14 @@ class EarlyPods(Feature):
         note = "This Pod started without Antrea's CNI plugin. Network policies apply to it from now on."
         body = event(subject, "antrea-agent", self.agent.node.name, "Attach", "PodAttachedLate", note)
         await self.agent.kube.create(subject.path, body)
+
+
+def _without_port(agent: Agent, pods: Informer[NetworkedPod]) -> list[NetworkedPod]:
+    return [
+        pod
+        for pod in pods.objects.values()
+        if not any(map(pod.owns, agent.interfaces.for_pod(pod.namespace, pod.name)))
+    ]
 
 
 def _failure(error: str) -> Obstacle:

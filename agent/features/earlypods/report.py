@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from agent.core.problems import Problem
 from agent.features.earlypods.pods import NetworkedPod
-from apis.antrea.agentinfos import NOT_ATTACHABLE, AgentCondition, unprotected_message
+from apis.antrea.agentinfos import NOT_ATTACHABLE, NOT_CONNECTED, AgentCondition, unprotected_message
 from runtime.loopclock import loop_time
 
 GRACE = 20.0  # seconds in which kubelet reports that a Pod has ended, or has a new sandbox
@@ -19,6 +19,13 @@ class Obstacle:
 
     reason: str
     text: str  # the cause and the remedy
+
+
+OTHER_PLUGIN = Obstacle(
+    "NotConnected",
+    f"{NOT_CONNECTED}, usually because another CNI plugin started them. They bypass policies, or have no "
+    "network. Recreate them.",
+)
 
 
 def not_attachable(cause: str) -> Obstacle:
@@ -45,6 +52,10 @@ class Report:
             Problem(pod.key, pod.uid, "PodNotProtected", f"No network policy applies to this Pod. {why.text}")
             for pod, why in self._lasting.items()
         }
+
+    def failed_condition(self) -> dict[str, str]:
+        """Return the condition only if it is false, so that a Pod that is starting never fails a check."""
+        return self.condition() if self._lasting else {}
 
     def condition(self) -> dict[str, str]:
         condition = {"type": AgentCondition.PODS_PROTECTED.value}
