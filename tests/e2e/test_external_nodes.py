@@ -9,14 +9,17 @@ import os
 import re
 import socket
 import subprocess
+import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
 import yaml
 
+from agent.features.externalnode.controller import GAP
 from antctl.explain.flows import ON_MACHINE
 from lab.handle import Lab
 from lab.probing import Probe
@@ -32,6 +35,7 @@ from tests.support.waiting import API_ERRORS, eventually
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(600)]
 
 AGENT, SWITCH, DATABASE = "vm-1/antrea-agent", "vm-1/ovs-vswitchd", "vm-1/ovsdb-server"
+BOOT_UNIT = Path(__file__).parents[2] / "deploy/external-node/antrea-agent-boot.service"
 REVIEWS = "/apis/reachability.antrea.io/v1alpha1/connectionreviews"
 
 
@@ -270,6 +274,38 @@ async def test_policies_outlast_the_agent_and_the_next_one_gets_past_them(site: 
         assert answers(client)
     await site.clear()
     await site.packets({probe(site.vm, site.outside, 80): "Allow"})
+
+
+@pytest.mark.parametrize("unit", [True, False])
+async def test_a_booting_machine_is_closed_by_its_unit_or_else_the_agent_warns(
+    site: Site, unit: bool
+) -> None:
+    lab, directory = site.lab, site.lab.directory.node("vm-1")
+
+    def warnings() -> int:
+        return (directory.log / "antrea-agent.log").read_text().count(GAP.cause)
+
+    def run_unit() -> None:
+        _, *arguments, _ = re.findall(r"ExecStart=(.*)", BOOT_UNIT.read_text())[0].split()
+        state = f"ANTREA_RUN_DIR={directory.run}"
+        words = ["env", state, sys.executable, *arguments, str(directory.agent_config)]
+        lab.run_on_node("vm-1", words).check_returncode()
+
+    await site.follow_the_manual()
+    before, allowed = warnings(), probe(site.outside, site.vm, 5432)
+    run_unit()  # by hand, while the agent runs
+    await site.packets({allowed: "Allow"})
+    lab.stop_process(AGENT)
+    try:
+        site.on_vm("nft flush ruleset")
+        if unit:
+            run_unit()
+            leaving = {probe(site.vm, site.outside, 80, family=family): "Drop" for family in (0, 1)}
+            await site.packets(leaving | {allowed: "Drop", probe(site.outside, site.vm, 22): "Allow"})
+    finally:
+        lab.start_process(AGENT)
+    await site.packets(by_the_manual(site))
+    await eventually(warnings, equals=before + (not unit))
 
 
 async def test_without_vswitchd_administrator_and_cluster_get_through_and_nobody_denied(site: Site) -> None:

@@ -14,6 +14,7 @@ from agent.datapath.ovs.database import DatabaseError
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.registers import VIRTUAL_MAC
 from agent.features.externalnode import devices
+from agent.features.externalnode.boot import STATE_FILE
 from agent.features.externalnode.control_plane_bypass import ControlPlaneBypass
 from agent.features.externalnode.devices import HOST, Device
 from agent.features.externalnode.flows import as_policy_rule, flows
@@ -29,6 +30,7 @@ from client.reflector import Reflector
 from client.resources import EXTERNAL_NODES
 from runtime import log
 from runtime.backoff import Backoff
+from runtime.health import Finding, Incident, Severity
 from runtime.tasks import Supervisor
 from runtime.workqueue import ReconcileLoop, Retry, WorkQueue
 
@@ -36,6 +38,13 @@ logger = log.get(__name__)
 
 RESYNC = 60.0  # seconds between periodic resyncs
 PACE = 1.0  # seconds between writes: two machines with one name would overwrite each other without end
+GAP = Finding(
+    "external-node-gap",
+    "Policies were not enforced for a while, because the machine has booted, or another program has deleted "
+    "the agent's nftables table.",
+    "Install the systemd unit antrea-agent-boot, and make the firewall delete only its own tables.",
+    Severity.WARNING,
+)
 
 
 class _Known(msgspec.Struct, frozen=True):
@@ -50,12 +59,13 @@ class ExternalNodeController:
     def __init__(self, agent: Agent) -> None:
         self._agent = agent
         self._config = agent.settings.config.external_node
-        self._file = agent.settings.run_dir / "external-node.json"
+        self._file = agent.settings.run_dir / STATE_FILE
         self._known = _Known()
         self._nodes = Informer("ExternalNode", msgspec.json.Decoder(ExternalNode).decode)
         self._redirect = Redirect(agent.host, agent.switch.bridge)
         self._lifelines = ControlPlaneBypass(lambda: (agent.kube.endpoint.url, *agent.controller.urls))
         self._condition: Condition | None = None
+        self.incident = Incident()
         self._reports = WorkQueue(
             self._report,
             name="external-node-status",
@@ -110,6 +120,7 @@ class ExternalNodeController:
         elif self._nodes.synced:
             await self._remember(_Known())
             await self._redirect.detach()
+            await self._redirect.unblock()
             self._agent.interfaces.remove(HOST.port)
             self._say("NotFound", f"there is no ExternalNode {name}: create it, or correct nodeName")
             return
@@ -121,7 +132,11 @@ class ExternalNodeController:
             await self._redirect.detach()
             self._say("InterfaceNotFound", f"{problem}: correct spec.interfaces; no policy is enforced")
             return
+        was_open = bool(wanted.device) and await self._redirect.is_open()
         await self._redirect.attach(device, [*self._config.policy_bypass_rules, *self._lifelines.rules])
+        if was_open:
+            logger.warning("%s %s", GAP.cause, GAP.remedy)
+            self.incident.report(GAP)
         enforced = f"policies are enforced on {device.name}"
         if problem:
             self._say("InterfaceMismatch", f"{problem}: correct spec.interfaces; {enforced}", enforcing=True)

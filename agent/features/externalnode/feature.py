@@ -7,6 +7,7 @@ from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.providers import PolicyBypass
 from agent.net.model import PolicyRule
+from runtime.health import Finding
 from runtime.tasks import Supervisor
 
 
@@ -26,6 +27,9 @@ class ExternalNode(Feature, PolicyBypass):
 
     def bypass_rules(self) -> list[PolicyRule]:
         return self._controller.bypass_rules
+
+    def findings(self) -> list[Finding]:
+        return self._controller.incident.findings()
 
     async def restore(self) -> None:
         await self._controller.restore()

@@ -24,17 +24,19 @@ from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
 from agent.host.nft import NftError, Table
 from agent.host.nft_drops import DISCARD_COPY
+from agent.host.nft_netlink import list_tables
 
 TABLE = "netdev antrea-external"
+BOOT_TABLE = "inet antrea-external-boot"  # see ``boot``
 PASSED = 0xA7E0_0001  # the mark of a packet on its way back from the bridge
 
-_UPKEEP = (
-    "meta protocol != { ip, ip6, 8021q, 8021ad }",
+_NOT_IP = "meta protocol != { ip, ip6, 8021q, 8021ad }"
+LINK_UPKEEP = (
     "icmpv6 type { nd-router-solicit, nd-router-advert, nd-neighbor-solicit, nd-neighbor-advert, "
     "mld-listener-query, mld-listener-report, mld-listener-done, mld2-listener-report, packet-too-big }",
     "icmp type destination-unreachable icmp code frag-needed",
 )
-_DHCP = {
+DHCP = {
     "ingress": "udp sport . udp dport { 67 . 68, 547 . 546 }",
     "egress": "udp sport . udp dport { 68 . 67, 546 . 547 }",
 }
@@ -67,6 +69,19 @@ class Redirect:
                 )
                 await bridge.wait_ofport(pair.port)
         await self._table.replace(chains(device, list(bypass), bridge.userspace))
+        await self.unblock()
+
+    async def is_open(self) -> bool:
+        """Return whether packets bypass policies, because neither the redirect nor the block exists."""
+        return (await self._tables()).isdisjoint((TABLE, BOOT_TABLE))
+
+    async def unblock(self) -> None:
+        """End the block that began at the boot."""
+        if BOOT_TABLE in await self._tables():
+            await Table(BOOT_TABLE).remove()
+
+    async def _tables(self) -> set[str]:
+        return {" ".join(each) for each in await self._host.call(list_tables)}
 
     async def detach(self) -> None:
         await self._table.remove()
@@ -75,10 +90,15 @@ class Redirect:
         await self._host.run(devices.disconnect)
 
 
+def check_name(name: str) -> None:
+    """Raise NftError if nft cannot quote the name of an interface."""
+    if re.search(r'["\\*]', name):
+        raise NftError(f"nftables cannot name the interface {name!r}: rename it")
+
+
 def chains(device: Device, bypass: list[BypassRule], userspace: bool) -> str:
     """Return the redirect's nftables chains. Raises NftError if nft cannot quote the device's name."""
-    if re.search(r'["\\*]', device.name):
-        raise NftError(f"nftables cannot name the interface {device.name!r}: rename it")
+    check_name(device.name)
     # To the veth that it has crossed, the packet was for another MAC address.
     ours = f"meta mark {PASSED:#x} ether daddr {device.mac} meta pkttype set host"
     text = _chain("arriving", "ingress", device.name, ours, *_redirect_rules("ingress", UPLINK.end, bypass))
@@ -92,7 +112,7 @@ def chains(device: Device, bypass: list[BypassRule], userspace: bool) -> str:
 
 def _redirect_rules(hook: str, end: str, bypass: Iterable[BypassRule]) -> Iterator[str]:
     yield f"meta mark {PASSED:#x} meta mark set 0 accept"
-    for match in (*_UPKEEP, _DHCP[hook]):
+    for match in (_NOT_IP, *LINK_UPKEEP, DHCP[hook]):
         yield f"{match} accept"
     # These hooks have no conntrack, and only TCP flags reveal the initiator without it.
     for rule in bypass:

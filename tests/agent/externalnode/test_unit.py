@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -24,6 +25,14 @@ def test_it_names_both_distributions_units_and_needs_no_recent_systemd() -> None
     for directive in ("Wants", "After"):
         assert {"openvswitch-switch.service", "openvswitch.service"} <= set(UNIT[directive].split())
     assert UNIT.keys() <= set(IN_SYSTEMD_235.split())
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="this machine has no systemd")
+def test_systemd_understands_all_of_the_boot_unit(tmp_path: Path) -> None:
+    unit = tmp_path / "antrea-agent-boot.service"
+    unit.write_text(FILE.with_name(unit.name).read_text().replace("/opt/antrea/bin/python", sys.executable))
+    done = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True)
+    assert (done.returncode, unit.name in done.stderr) == (0, False), done.stderr
 
 
 @pytest.mark.lab
