@@ -137,8 +137,9 @@ class AgentConfig(DaemonConfig):
     """The IPv6 range of ClusterIPs; see `serviceCIDR`."""
 
     pod_cidrs: str = field(name="podCIDRs", default="")
-    """The cluster's Pod ranges, separated by commas. Traceflow needs them in the `networkPolicyOnly` mode,
-    and encryption needs them if the agent cannot [discover them](docs/tasks/encryption.md#pod-ranges)."""
+    """The cluster's Pod ranges, separated by commas. With `networkPolicyOnly`, Traceflow and strict
+    Egresses need them if Pods do not get their addresses from the Nodes' Pod CIDRs. Encryption needs them if
+    the agent cannot [discover them](docs/tasks/encryption.md#pod-ranges)."""
     snat_fully_random_ports: bool = False
     """Choose fully random source ports when translating Pod traffic that leaves the cluster."""
     traffic_encryption_mode: Defaulted[Annotated[str, spellings(*ENCRYPTION_MODES)]] = "none"
@@ -318,6 +319,11 @@ class Settings:
         """Whether the Egress gate is on, in a mode that supports it."""
         bridging = self.config.enable_bridging_mode
         return self.gates.enabled("Egress") and self.traffic_mode.supports_egress(bridging=bridging)
+
+    @property
+    def egress_exempt(self) -> list[IPNetwork]:
+        """The fixed destinations to which no Egress applies."""
+        return [*self.config.egress.exceptions, *(() if self.egress else self.pod_cidrs)]
 
     @property
     def tunnel_use(self) -> TunnelUse:

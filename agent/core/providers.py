@@ -18,7 +18,7 @@ from agent.core.cni.dependencies import PoolIPAM
 from agent.core.cni.locks import KeyedLocks
 from agent.core.cni.requests import Request
 from agent.core.conntrack.entries import Entry
-from agent.net.model import IPAddress, PolicyRule, ServiceName
+from agent.net.model import IPAddress, IPNetwork, PolicyRule, ServiceName
 from apis.antrea import connectivity, pathmtu
 from apis.antrea.drops import DropReason
 from apiserver.diagnostics.bundles import SupportBundles
@@ -107,8 +107,21 @@ class IPAMPluginProvider:
     ipam_plugin: Callable[[Request], Awaitable[bytes]]  # runs a command that another CNI plugin delegates
 
 
+class PoolNetworks(Protocol):
+    """The addresses that IPPools can give to Pods."""
+
+    @property
+    def synced(self) -> bool: ...
+
+    @property
+    def networks(self) -> list[IPNetwork]: ...
+
+    def on_change(self, listener: Callable[[], None]) -> None: ...
+
+
 class BridgingProvider(ABC):
     pool_pods: PoolIPAM
+    pool_networks: PoolNetworks
 
     @abstractmethod
     def is_pool_ip(self, packed: bytes) -> bool:

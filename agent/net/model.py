@@ -174,6 +174,12 @@ class NodeConfig:
     egress_problem: str = ""  # why this host cannot run Egress, although the settings enable it
     acceleration: Acceleration = Acceleration.NONE  # what the userspace datapath really runs with
     acceleration_problem: str = ""  # why that is not the configured mode
+    egress_unsupported: bool = False  # the gate Egress is on in bridging or chained mode
+
+    @property
+    def egress_only_drops(self) -> bool:
+        """Whether Pods get no Egress IPs here, so that strict Egresses drop their traffic."""
+        return self.egress_unsupported or bool(self.egress_problem)
 
     @property
     def tunnel_use(self) -> TunnelUse:

@@ -171,6 +171,7 @@ async def prepare_node(
         transport_mtu=transport.mtu,
         egress_mtu=egress_mtu,
         egress_problem=egress_problem,
+        egress_unsupported=settings.egress and not (egress or egress_problem),
     )
 
 

@@ -113,6 +113,8 @@ VLAN_ID = _reg(8, 0, 11)  # in bridging mode, the VLAN that the packet comes fro
 EGRESS_NUMBER, EGRESS_STEP = _reg(8, 16, 26), _reg(8, 28, 29)
 EGRESS_NUMBERS = range(1, 2048)
 TO_CHOOSE, TO_REMEMBER, TO_DROP = 1, 2, 3
+EGRESS_CHECKED = _reg(8, 27, 27)  # in a mode without Egress IPs: no strict Egress drops the packet
+DROP_COPIED = _reg(8, 30, 30)  # the flow exporter has a copy of this dropped packet
 SERVICE_GROUP = _reg(7)  # which Service the packet is for: the number of its group
 TC_TARGET = _reg(9)  # the TrafficControl target port that has already seen the packet
 

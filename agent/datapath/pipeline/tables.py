@@ -58,6 +58,7 @@ class Feature(enum.Enum):
     IPV6 = "IPv6"
     MULTICAST = "Multicast"
     EGRESS = "Egress"
+    EGRESS_DROPS = "Strict Egresses in a mode without Egress IPs"
     TRAFFIC_SHAPING = "EgressTrafficShaping"
     TRAFFIC_CONTROL = "TrafficControl"
     STATELESS_SCTP = "SCTP without connection tracking"
@@ -211,6 +212,8 @@ PEER_IDENTITY = _table("PeerIdentity", Stage.VALIDATION, _IP)  # makes it nonzer
 _FIXED |= {LABEL_IDENTITY: 235, PEER_IDENTITY: 236}
 DROPPED = _table("Dropped", Stage.OUTPUT, _IP)  # counts dropped packets by reason (see Builder.drop)
 _FIXED |= {DROPPED: 250}
+# With EGRESS_DROPS, EgressMark is outside the layout too, so that the other tables keep upstream's numbers.
+_EGRESS_MARK_OUTSIDE_LAYOUT = 229
 
 
 class Layout:
@@ -223,6 +226,8 @@ class Layout:
         self.tables: tuple[Table, ...] = tuple(table for table in order if table.needs <= active)
         self._numbers: dict[Table, int] = {table: number for number, table in enumerate(self.tables)}
         self._numbers |= _FIXED
+        if Feature.EGRESS_DROPS in active:
+            self._numbers[EGRESS_MARK] = _EGRESS_MARK_OUTSIDE_LAYOUT
 
     @classmethod
     def for_node(cls, node: NodeConfig) -> Layout:
@@ -243,6 +248,8 @@ class Layout:
             features.add(Feature.MULTICAST)
         if node.egress or node.egress_problem:  # a strict Egress drops there too
             features.add(Feature.EGRESS)
+        elif node.egress_unsupported:
+            features.add(Feature.EGRESS_DROPS)
         if node.traffic_shaping:
             features.add(Feature.TRAFFIC_SHAPING)
         if node.traffic_control:

@@ -72,6 +72,7 @@ class Bridging(Feature, BridgingProvider):
         ipam = agent.find(AntreaIPAM)
         assert ipam is not None  # the configuration requires the gate
         self._uplink, self._routes, self._ranges = Uplink(agent), PodRoutes(agent), PoolRanges(agent.kube)
+        self.pool_networks = self._ranges
         self.pool_pods = PoolPods(agent.kube, ipam.allocator, self._uplink.is_address_used)
         self._flows = agent.switch.pods.bridged = BridgingFlows(agent.switch.programmer, agent.node)
         self._host_flows = ReconcileLoop("bridging-host", self._commit, expected=(ProgrammerError,))

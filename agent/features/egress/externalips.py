@@ -15,6 +15,7 @@ from typing import Protocol
 from agent.config import Settings
 from agent.core.api.handlers import Handler as Answer
 from agent.core.interfaces import InterfaceStore
+from agent.core.providers import PoolNetworks
 from agent.core.services.watches import ServiceWatches
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.egress import recent_ips, views
@@ -101,10 +102,11 @@ class ExternalIPs:
         local_addresses: LocalAddresses | None = None,
         host_problem: str = "",
         programmer: FlowProgrammer | None = None,
+        ip_pools: PoolNetworks | None = None,
     ) -> None:
         """Create the controllers and their watches. ``datapath`` is None if Egress is disabled.
 
-        With a ``host_problem``, ``programmer`` gets the flows that drop the traffic of strict Egresses.
+        If the Node cannot use Egress IPs, ``programmer`` gets the flows with which strict Egresses drop.
         """
         self._settings = settings
         self._kube = kube
@@ -130,11 +132,12 @@ class ExternalIPs:
         self._reporter = Reporter(kube, node, self._egresses, pools.sees_majority)
         self.egresses, self.report_conflicts = self._egresses, self._reporter.report_conflicts
         exceptions = ExceptCIDRs(
-            settings.config.egress.exceptions, nodes, services, watches.cluster_ips, local_addresses
-        )
-        self._drops: StrictDrops | None = None
-        if host_problem and programmer is not None:
-            self._drops = StrictDrops(programmer, self._egresses, exceptions, groups, interfaces)
+            settings.egress_exempt, nodes, services, watches.cluster_ips, local_addresses,
+            pod_cidrs=not settings.egress, ip_pools=ip_pools,
+        )  # fmt: skip
+        self.drops: StrictDrops | None = None
+        if programmer is not None and programmer.node.egress_only_drops:
+            self.drops = StrictDrops(programmer, self._egresses, exceptions, groups, interfaces)
         if datapath is not None:
             self._refusals = UnassignableIPReporter(kube, node, lambda: pools.refused, datapath.addresses)
             run_dir, enabled = settings.run_dir, settings.gates.enabled
@@ -160,8 +163,8 @@ class ExternalIPs:
 
         Return whether the Pod may start.
         """
-        if self._drops is not None:
-            await self._drops.install()
+        if self.drops is not None:
+            await self.drops.install()
         if self.egress is None or await self.egress.caught_up(PATIENCE):
             return True
         if self.egress.may_be_strict(pod_uid):
@@ -191,12 +194,12 @@ class ExternalIPs:
         """Block selected Pods' external traffic on an empty switch until their Egresses are known."""
         if self.egress is not None:
             self.egress.hold_back()
-        elif self._drops is not None:
-            self._drops.declare()
+        elif self.drops is not None:
+            self.drops.declare()
 
     async def known(self) -> None:
         """Wait until all Egress flows have been declared."""
-        if (controller := self.egress or self._drops) is not None:
+        if (controller := self.egress or self.drops) is not None:
             await controller.synced.wait()
         if self.egress is not None:  # its first pass may have preceded the EgressGroups
             passed = asyncio.Event()
@@ -228,8 +231,8 @@ class ExternalIPs:
         if self.egress is not None:
             own.start("earlier-egress-marks", self._remove_earlier, OnCrash.REPORT)
             own.start("refused-egress-ips", self._refusals.run)
-        if self._drops is not None:
-            own.start("egress-drops", self._drops.loop.run)
+        if self.drops is not None:
+            own.start("egress-drops", self.drops.loop.run)
         if self._handover is not None:
             own.start("egress-standby", self._handover.run)
         if self.services is not None:

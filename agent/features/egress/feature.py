@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from agent.config import Settings
 from agent.core.context import Agent
 from agent.core.feature import Feature
-from agent.core.providers import EgressProvider, RoutedEncryption
+from agent.core.providers import BridgingProvider, EgressProvider, RoutedEncryption
 from agent.features.egress import cleanup, replies
 from agent.features.egress.conflicts import ConflictMonitor
 from agent.features.egress.connections import EgressConnections
@@ -48,7 +48,7 @@ class Egress(Feature, EgressProvider):
         settings, node, netlink = agent.settings, agent.node, agent.host
         value = settings.config
         if settings.gates.enabled("Egress") and not settings.egress:
-            logger.info("Egress has no effect with networkPolicyOnly or in bridging mode")
+            logger.info("Pods get no Egress IPs with networkPolicyOnly or in bridging mode")
         gossip = Memberlist(
             node.name,
             node.transport_ips[0],
@@ -80,6 +80,7 @@ class Egress(Feature, EgressProvider):
                 self._may_be_advertised,
             )
             datapath, self._source_nat = _datapath(agent, host, concern, handover, self._is_host_ip)
+        bridging = agent.find(BridgingProvider)
         self.ips = ExternalIPs(
             settings,
             agent.kube,
@@ -94,6 +95,7 @@ class Egress(Feature, EgressProvider):
             local_addresses=agent.local_addresses,
             host_problem=node.egress_problem,
             programmer=agent.switch.programmer,
+            ip_pools=bridging.pool_networks if bridging else None,
         )
         self._conflicts = ConflictMonitor(
             netlink, node.transport_ips, host.on_link, self.ips.egresses, self.ips.report_conflicts
@@ -105,9 +107,9 @@ class Egress(Feature, EgressProvider):
         # With encryption, Egress depends on a feature that starts later.
         # After upstream's agent, the kernel's cached flows still set marks that stand for other Egress IPs.
         is_encrypted = agent.settings.encryption != "none"
-        is_independent = not is_encrypted if datapath is not None else bool(node.egress_problem)
+        is_independent = not is_encrypted if datapath is not None else node.egress_only_drops and not bridging
         self.starts_early = is_independent and not agent.first_start
-        self.egresses = self.ips.egress
+        self.egresses = self.ips.egress or self.ips.drops
         self.api_handlers = self.ips.answers
 
     def _may_be_advertised(self) -> bool:
@@ -162,7 +164,7 @@ def _datapath(
     value, programmer = settings.config, agent.switch.programmer
     crossing = MACMark(node)
     flows = EgressFlows(programmer, node, ends.follow) if ends else EgressFlows(programmer, node)
-    flows.install_static(value.egress.exceptions)
+    flows.install_static(settings.egress_exempt)
     random = value.egress.snat_fully_random_ports
     random = value.snat_fully_random_ports if random is None else random
     source_nat = SourceNAT(node, crossing, netlink, fully_random=random, conntrack=agent.conntrack)

@@ -9,7 +9,7 @@ from typing import Any
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.pipeline.cookies import Category
 from agent.datapath.pipeline.programmer import FlowProgrammer
-from agent.features.egress.mark_flows import EgressMarkFlows, limit, tunnel_key
+from agent.features.egress.mark_flows import DropOnlyFlows, EgressMarkFlows, limit, tunnel_key
 from agent.features.egress.model import LocalIP, PodEgress, changed_keys, remote_ips
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
 from agent.net.traffic import keyed_families
@@ -26,7 +26,7 @@ _Recipes = dict[str, _Recipe]  # by owner
 
 class EgressFlows:
     """Declares Egress flows. ``programmer.commit()`` installs all changes in one bundle, so a Pod that
-    switches Egress IPs never uses the Node IP in between. Requires ``NodeConfig.egress``.
+    switches Egress IPs never uses the Node IP in between. Requires the table EgressMark.
     """
 
     def __init__(
@@ -40,7 +40,8 @@ class EgressFlows:
         The userspace datapath needs routes to them (``Underlay.follow``).
         """
         self._programmer = programmer
-        self._flows = EgressMarkFlows(programmer.builder(Category.EGRESS), node)
+        kind = DropOnlyFlows if node.egress_unsupported else EgressMarkFlows
+        self._flows = kind(programmer.builder(Category.EGRESS), node)
         self._tunnelled = tunnelled
         self._parts: dict[str, tuple[object, _Recipes]] = {}  # with their source; one for each Pod interface
         self._remote: dict[str, set[IPAddress]] = {}  # by interface, the IPs to which it tunnels

@@ -32,6 +32,7 @@ from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
 from apis.antrea.drops import DropReason
 
 _PORT_BUCKETS = 64  # new connections are divided among addresses by six bits of their source port
+_BEFORE_SWITCHING = HIGH + 90  # in L2ForwardingCalc, above all flows that choose a port
 
 
 class EgressMarkFlows:
@@ -226,6 +227,32 @@ class EgressMarkFlows:
         yield m.ip(version), m.ct_state("-rpl+trk")
         if self._node.userspace_datapath:
             yield m.protocol(f.PROTO_SCTP, version), r.SCTP_REPLY.match(0)
+
+
+class DropOnlyFlows(EgressMarkFlows):
+    """Builds the flows of strict Egresses in bridging or chained mode, which route packets on their own.
+
+    A selected Pod's request visits EgressMark once it is routed to the host or the uplink. So local Pods,
+    multicast groups and other clusters need no exception.
+    """
+
+    def static(self) -> Iterator[Flow]:
+        yield self._to_host(MISS)
+
+    def pod(self, egress: PodEgress, end: IPAddress | None = None) -> Iterator[Flow]:
+        yield from super().pod(egress, end)
+        unchecked = m.in_port(egress.pod.ofport), r.EGRESS_CHECKED.match(0)
+        for request in self._requests(egress.version) if egress.version in self._families else ():
+            for port in (r.TO_GATEWAY, r.TO_UPLINK) if self._node.uplink_ofport else (r.TO_GATEWAY,):
+                yield self._build.flow(
+                    t.L2_FORWARDING_CALC, _BEFORE_SWITCHING, *request, *unchecked,
+                    r.PKT_DESTINATION.match(port), goto=t.EGRESS_MARK,
+                )  # fmt: skip
+
+    def _to_host(self, priority: int, *match: bytes) -> Flow:
+        """Return a flow that lets packets continue on their route."""
+        resume = r.EGRESS_CHECKED.load(1), a.resubmit(self._build.layout.number(t.L2_FORWARDING_CALC))
+        return self._build.flow(t.EGRESS_MARK, priority, *match, do=resume)
 
 
 def route_priority(destination: IPNetwork) -> int:

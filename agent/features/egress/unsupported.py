@@ -11,6 +11,7 @@ from agent.config import Settings
 from agent.core.interfaces import InterfaceStore
 from agent.core.nodes.annotation import annotate_node
 from agent.core.nodes.objects import REFUSED_ANNOTATION
+from agent.core.providers import UsedEgress
 from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.datapath.pipeline.results import ProgrammerError
 from agent.features.egress.exceptions import ExceptCIDRs
@@ -21,12 +22,15 @@ from agent.features.egress.placer import Cluster
 from agent.features.egress.pools import ALL_NODES, Pools
 from agent.features.egress.resolver import Resolver
 from agent.features.egress.status import Report, Reporter
+from agent.features.egress.usage import Usage
+from agent.net.model import IPAddress
 from apis.antrea.egresses import EgressStatus
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
 from client.rest import RestClient
 from runtime.health import Severity
 from runtime.pace import run_steps
+from runtime.timeouts import wait_for
 from runtime.workqueue import ReconcileLoop
 
 _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited to 256 KiB
@@ -35,16 +39,34 @@ _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited 
 class _WithoutAddresses(Resolver):
     """Treats every Egress as having no address. One that has not been received yet counts as strict."""
 
+    def __init__(
+        self, node: str, egresses: Informer[Egress], groups: Groups, interfaces: InterfaceStore
+    ) -> None:
+        super().__init__(node, egresses, groups, interfaces)
+        self._deleted: set[str] = set()  # Egresses whose group stays until a controller removes it
+        egresses.on_object(self._note_deletion)
+
+    def _note_deletion(self, name: str, old: Egress | None, new: Egress | None) -> None:
+        if new is None and name in self.groups.egress_groups:
+            self._deleted.add(name)
+        else:
+            self._deleted.discard(name)
+
     def _egress(self, name: str) -> Egress | None:
         if name not in self.groups.egress_groups:
+            self._deleted.discard(name)
+            return None
+        if name in self._deleted:
             return None
         unknown = Egress(name, "", "", "", "", "", None, EgressStatus(), strict=True)
         known = self.egresses.objects.get(name, unknown)
-        return msgspec.structs.replace(unknown, destinations=known.destinations) if known.strict else None
+        if not known.strict:
+            return None
+        return msgspec.structs.replace(unknown, created=known.created, destinations=known.destinations)
 
 
 class StrictDrops:
-    """Gives a Node without a tunnel the usual flows of Egresses that have no address. Strict ones drop.
+    """Gives a Node without Egress IPs the flows of Egresses that have no address. Strict ones drop.
 
     It waits for neither gossip nor the host, and ``declare`` and ``install`` not even for the Kubernetes API.
     """
@@ -63,6 +85,8 @@ class StrictDrops:
         self._resolver = _WithoutAddresses(programmer.node.name, egresses, groups, interfaces)
         self._flows = EgressFlows(programmer, programmer.node)
         self._flows.install_static(())
+        self._excepted = exceptions.configured
+        self._usage = Usage(programmer.node.name)
         self._one_at_a_time = asyncio.Lock()
         self._resolver.on_change(self.loop.trigger)
         exceptions.on_change(self.loop.trigger)
@@ -75,17 +99,38 @@ class StrictDrops:
 
     def declare(self) -> None:
         list(self._steps())
-        self._flows.apply((), self._resolver.decision().pods)
+        decision = self._resolver.decision()
+        self._flows.install_static(self._excepted if decision.pods else ())
+        self._flows.apply((), decision.pods)
+        self._usage = Usage(self._resolver.node, decision, excepted=self._excepted)
 
     async def install(self) -> None:
         async with self._one_at_a_time:
             await run_steps(self._steps())
+            if self._resolver.decision().pods:
+                self._excepted = await self._exceptions.networks()
             self.declare()
         await self._programmer.commit()
 
+    def used_by(
+        self, source: IPAddress, mark: int, destination: IPAddress | None = None
+    ) -> UsedEgress | None:
+        """Return the Egress that drops a local Pod's packet."""
+        pod = self._resolver.interfaces.by_ip(source)
+        return self._usage.of_pod((pod.key, source.version), destination) if pod else None
+
+    def by_number(self, number: int) -> UsedEgress | None:
+        return None
+
+    async def caught_up(self, timeout: float) -> bool:
+        try:
+            await wait_for(self.install(), timeout)
+        except (TimeoutError, ProgrammerError):
+            return False
+        return True
+
     async def _reconcile(self) -> None:
         if self._resolver.egresses.synced and self._exceptions.known:
-            self._flows.install_static(await self._exceptions.networks())
             await self.install()
             self.synced.set()
 
@@ -108,11 +153,20 @@ class UnsupportedMode:
         self._kube, self._host_problem, self._groups = kube, host_problem, groups
         self._warned: set[tuple[str, bool]] = set()  # Egress names, and whether each was strict
         if host_problem:
-            self._problem = f"{pools.node}: {host_problem} Then restart its agent."
+            self._problem = self._strict_problem = f"{pools.node}: {host_problem} Then restart its agent."
         else:
             bridging = settings.config.enable_bridging_mode
             mode = "enableBridgingMode" if bridging else f"trafficEncapMode {settings.traffic_mode.value}"
             self._problem = f"an Egress has no effect with {mode}; change that setting, or delete the Egress"
+            self._strict_problem = (
+                f"an Egress has no address with {mode}, so strictEnforcement drops its traffic; "
+                "change that setting, or delete the Egress"
+            )
+            if settings.traffic_mode.chained and not settings.pod_cidrs:
+                self._strict_problem += (
+                    ". That includes traffic to other Nodes' Pods outside the Nodes' Pod CIDRs, "
+                    "until you set podCIDRs in antrea-agent.conf"
+                )
         self._loop = ReconcileLoop(
             "egress", self._reconcile, expected=(ApiError, ConnectionFailed), severity=Severity.WARNING
         )
@@ -132,8 +186,9 @@ class UnsupportedMode:
             # During a change of the mode, the Node in the status may still serve the Egress.
             holder = egress.holder
             if self._pools.node == (holder if holder in ring.members else ring.owner(egress.text)):
+                problem = self._strict_problem if egress.strict else self._problem
                 reports[key] = Report(
-                    problem=self._problem, wanted=egress.text, instead_of=holder, listed=egress.listed
+                    problem=problem, wanted=egress.text, instead_of=holder, listed=egress.listed
                 )
         self._reporter.report(reports)
         if self._host_problem and self._egresses.synced:

@@ -98,7 +98,8 @@ class LocalAPI(Feature, SupportBundleProvider):
         nat = SourceNAT(
             None if node.traffic_mode.chained else not node.no_snat,
             node.egress,
-            tuple(self.agent.settings.config.egress.except_cidrs),
+            tuple(map(str, self.agent.settings.egress_exempt)),
+            node.egress_only_drops,
         )
         path = packet_path(self.agent.settings, node)
         agent = self.agent

@@ -106,7 +106,7 @@ class TraceFlows:
             for reason in _REPORTED:
                 dropped = r.DROP_REASON.match(reason.code)
                 yield self._build.flow(t.DROPPED, HIGH, *tagged, dropped, do=(self._copy,))
-            if self._node.egress:
+            if t.EGRESS_MARK in self._build.layout:
                 no_address = r.EGRESS_STEP.match(r.TO_DROP)
                 yield self._build.flow(t.EGRESS_MARK, NORMAL + 3, *tagged, no_address, do=(self._copy,))
             if self.services:

@@ -59,7 +59,8 @@ class Observer:
     ) -> None:
         self.port_fault = port_fault
         self._node = node
-        self._tables = dict(enumerate(layout.tables)) | {layout.number(t.DROPPED): t.DROPPED}
+        tables = (*layout.tables, t.EGRESS_MARK, t.DROPPED)
+        self._tables = {layout.number(table): table for table in tables if table in layout}
         self._interfaces = interfaces
         self._policies = policies
         self._is_pod = is_pod

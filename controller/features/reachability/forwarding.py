@@ -13,7 +13,8 @@ from controller.features.reachability import arrival, source_ips
 from controller.features.reachability.arrival import Arrivals
 from controller.features.reachability.paths import Drop, FixedCheck, Path, PolicyCheck
 from controller.features.reachability.places import Place
-from controller.features.reachability.topology import NodeView, Topology, to_ip
+from controller.features.reachability.topology import NodeView, Topology, in_ranges, to_ip
+from runtime.pace import paced
 
 OWN_ADDRESS = "its own address"
 TUNNEL_PORT = Drop.of(
@@ -27,6 +28,9 @@ STRICT_DROP = Drop.of(
     EGRESS,
     "the Pod's Egress has no working address, and drops the traffic (strictEnforcement)",
     DropReason.STRICT_EGRESS,
+)
+UNKNOWN_POD_RANGE = (
+    "the Node takes the destination for an external host: add its range to podCIDRs in antrea-agent.conf"
 )
 STRANDED = FixedCheck(EGRESS, None, "the Pod's Egress has no working address, so the traffic may be lost")
 UNREAD_EGRESS = FixedCheck(
@@ -122,12 +126,36 @@ class Forwarding:
         """
         source, topology, destination = self.source, self.topology, path.destination
         end = destination.side.end
-        if not source.in_cluster or (source.pod and destination.pod) or (source.is_node and end.name):
+        if source.pod and destination.pod:
+            if egresses and await self._takes_for_external(destination):
+                dropped, sources = await self._leave_cluster(path, egresses)
+                if not sources:
+                    return dropped.step(UNKNOWN_POD_RANGE), sources
+            return path, self.untranslated
+        if not source.in_cluster or (source.is_node and end.name):
             return path, self.untranslated
         if source.is_node:
             return path, await self.node_addresses(await topology.node(source.node), destination)
         if destination.node == source.node or await self._in_pod_network(destination):
             return path, self.untranslated
+        return await self._leave_cluster(path, egresses)
+
+    async def _takes_for_external(self, pod: Place) -> bool:
+        """Return whether the source's Node cannot tell from the Nodes' Pod CIDRs that this is a Pod."""
+        node = await self.topology.node(self.source.node)
+        if node.settings.traffic_mode != "networkPolicyOnly" or pod.node == node.name or pod.cluster:
+            return False
+        if not pod.side.end.addresses or (ip := to_ip(pod.side.end.addresses[0])).is_unspecified:
+            return False
+        async for each in paced(list(self.topology.inventory.nodes.values())):
+            if in_ranges(ip, each.spec.pod_cidrs or [each.spec.pod_cidr]):
+                return False
+        return True
+
+    async def _leave_cluster(self, path: Path, egresses: bool) -> tuple[Path, Arrivals]:
+        """Like ``translate``, for a Pod's packet that its Node routes out of the Pod network."""
+        source, topology, destination = self.source, self.topology, path.destination
+        end = destination.side.end
         assert source.pod is not None
         origin = await topology.ask(arrival.origin(topology.graph, source.pod, source.side.end))
         names = origin.egresses if egresses and not (destination.is_node or destination.cluster) else []

@@ -64,13 +64,14 @@ def _ways(
 ) -> PossibleSourceIPs:
     annotations = agent.get("metadata", {}).get("annotations") or {}
     nat = msgspec.json.decode(annotations.get(ANNOTATION, "{}"), type=SourceNAT)
-    if nat.egress is False or any(destination in ip_interface(each).network for each in nat.except_cidrs):
+    is_exempt = any(destination in ip_interface(each).network for each in nat.except_cidrs)
+    if is_exempt or (nat.egress is False and not nat.strict_drops):
         egresses = {}
     known = {name: msgspec.convert(each, Egress) for name, each in egresses.items() if each}
-    found = _through_egress(known, destination, in_zone)
+    found = _through_egress(known, destination, in_zone, nat.strict_drops)
     if unread := dict.fromkeys(name for name in egresses if name not in known):
         found = found._replace(egresses={**found.egresses, **unread}, dropped=False)
-    if nat.egress and not found.masqueraded:
+    if (nat.egress or nat.strict_drops) and not found.masqueraded:
         return found
     links = map(ip_interface, agent.get("networkInfo", {}).get("transportInterfaceIPs") or ())
     on_link = next((each.ip for each in links if destination in each.network), None)
@@ -85,12 +86,12 @@ def _ways(
 
 
 def _through_egress(
-    egresses: Mapping[str, Egress], destination: IPAddress, in_zone: Callable[[str], bool]
+    egresses: Mapping[str, Egress], destination: IPAddress, in_zone: Callable[[str], bool], only_drops: bool
 ) -> PossibleSourceIPs:
-    """Choose the Egress and its addresses as an agent does."""
+    """Choose the Egress and its addresses as an agent does. With ``only_drops``, it can use no address."""
     version = destination.version
     claims = sorted(Claim.of(each)._replace(name=name) for name, each in egresses.items())
-    usable = {name: _usable_addresses(each, version) for name, each in egresses.items()}
+    usable = {name: {} if only_drops else _usable_addresses(each, version) for name, each in egresses.items()}
     table = routing_table((each.candidate(version, bool(usable[each.name])) for each in claims), version)
     if not (winner := lookup(table, destination)):
         return PossibleSourceIPs({})
