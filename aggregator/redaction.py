@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from apis.flow.query import GROUP, HIDDEN, VERSION
 from apis.flow.record import Flow
+from apis.flow.words import decisions
 from apiserver.auth import Authorizer, RequestInfo, User
 
 AnyFlow = TypeVar("AnyFlow", bound=Flow)
@@ -43,9 +44,9 @@ def redact(flow: AnyFlow, namespaces: Collection[str]) -> AnyFlow:
     for owner, fields in OWNED_FIELDS.items():
         if (namespace := getattr(flow, owner)) and namespace not in namespaces:
             changes |= fields
-    for side in ("egress", "ingress"):
-        if getattr(flow, f"{side}_network_policy_namespace") not in namespaces:
-            changes[f"{side}_network_policy_rule_name"] = ""
+    for decision in decisions(flow):
+        if decision.namespace not in namespaces and not decision.reason_without_policy:
+            changes[f"{decision.direction}_network_policy_rule_name"] = ""
     return replace(flow, **changes)
 
 

@@ -79,8 +79,7 @@ class Isolation:
             if named and self._type in (None, decision.type) and (decision.stops or not self._denied):
                 return True
             policy = self.policies.get((getattr(flow, f"{end}_pod_namespace"), decision.direction))
-            isolated = decision.stops and decision.type <= PolicyType.NETWORK_POLICY
-            if policy is not None and isolated and flow.flow_end_seconds >= policy.created:
+            if policy is not None and decision.isolates and flow.flow_end_seconds >= policy.created:
                 labels = self._cluster.labels(flow, end)
                 if labels is None or policy.selector.matches(labels):
                     return True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from apis.antrea.drops import DropReason
+from apis.antrea.drops import BY_WORD, DropReason
 from apis.flow.outcome import CONNECTING, REFUSED, UNANSWERED, is_denied
 from apis.flow.record import Flow, FlowType, PolicyType, RuleAction
 
@@ -15,6 +15,11 @@ POLICY_TYPES = {
     2: "AntreaNetworkPolicy",
     3: "AntreaClusterNetworkPolicy",
     4: "K8sClusterNetworkPolicy",
+}
+# The drops that Nodes export although no policy causes them. The record has the reason as its egress rule.
+WITHOUT_POLICY = {
+    DropReason.STRICT_EGRESS: "a strict Egress without a working address",
+    DropReason.UNREACHABLE_CLUSTER: "the ClusterSet (no tunnel leads to the destination's cluster)",
 }
 _OUTCOMES = {REFUSED: "refused", UNANSWERED: "never answered", CONNECTING: "still connecting"}
 
@@ -33,7 +38,20 @@ class Decision(NamedTuple):
     def stops(self) -> bool:
         return self.rule_action >= RuleAction.DROP
 
+    @property
+    def reason_without_policy(self) -> DropReason | None:
+        """The reason of a drop that no policy has caused."""
+        reason = None if self.name else BY_WORD.get(self.rule_name)
+        return reason if reason in WITHOUT_POLICY else None
+
+    @property
+    def isolates(self) -> bool:
+        """Whether it stops the flow because no rule allows it. A NetworkPolicy's rules cannot drop."""
+        return self.stops and self.type <= PolicyType.NETWORK_POLICY and not self.reason_without_policy
+
     def __str__(self) -> str:
+        if reason := self.reason_without_policy:
+            return WITHOUT_POLICY[reason]
         if not self.name:
             return f"{self.direction} isolation (no NetworkPolicy allows it)"
         name = f"{self.namespace}/{self.name}" if self.namespace else self.name
@@ -54,13 +72,14 @@ def denied(flow: Flow) -> bool:
 
 
 def drop_reason(flow: Flow) -> DropReason | None:
-    """Return why the flow was denied, if it was. Nodes export only what policies deny."""
+    """Return why the flow was denied, if it was."""
     if (stopping := next((each for each in decisions(flow) if each.stops), None)) is None:
         return None
     if stopping.rule_action == RuleAction.REJECT:
         return DropReason.POLICY_REJECT
-    isolates = stopping.type <= PolicyType.NETWORK_POLICY  # its rules cannot drop
-    return DropReason.POLICY_ISOLATION if isolates else DropReason.POLICY_DROP
+    if stopping.isolates:
+        return DropReason.POLICY_ISOLATION
+    return stopping.reason_without_policy or DropReason.POLICY_DROP
 
 
 def unconfirmed(flow: Flow) -> bool:

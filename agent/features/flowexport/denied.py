@@ -1,4 +1,4 @@
-"""Track connections that policies deny, from packet-ins."""
+"""Track connections that policies deny or strict Egresses and ClusterSets drop, from packet-ins."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from agent.features.flowexport.metrics import Loss, Losses
 from agent.features.flowexport.tracker import Tracker
 from agent.net.model import Direction, OFPort
 from agent.net.packet import Packet, address
+from apis.antrea.drops import BY_CODE
 from apis.flow.record import RuleAction
 from runtime.pace import Pace, paced
 
@@ -33,6 +34,7 @@ class Denied:
         self._tracker = tracker
         self._losses = losses
         self._last_of_egress = layout.number(t.EGRESS_METRIC)
+        self._dropped = layout.number(t.DROPPED)
 
     def handle(self, event: PacketIn) -> None:
         """Count a denied packet toward its connection. Raises ValueError if it cannot be parsed."""
@@ -40,7 +42,11 @@ class Denied:
         if packet.fragment or not self._tracker.backlogs:
             return
         way, (_, registers) = _asked(event, packet), event.registers()
-        ingress, egress = self._decisions(packet, registers)
+        ingress, egress = (
+            (None, _dropped_by(registers))
+            if event.table == self._dropped
+            else self._decisions(packet, registers)
+        )
         sign = hash((ingress, egress)).to_bytes(8, signed=True)  # another rule makes it another connection
         connection = self.known.pop(way, None)
         if connection is None and len(self.known) >= MOST:
@@ -88,6 +94,11 @@ class Denied:
         return (
             (decision, rules.at(r.EGRESS_CONJUNCTION.read(registers), now)) if ingress else (None, decision)
         )
+
+
+def _dropped_by(registers: list[int]) -> Decision:
+    """Return the decision for a drop without a policy. The reason takes the place of the rule's name."""
+    return Decision(rule=BY_CODE[r.DROP_REASON.read(registers)].value, action=RuleAction.DROP.value)
 
 
 def _asked(event: PacketIn, packet: Packet) -> Way:

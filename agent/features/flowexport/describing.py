@@ -16,6 +16,7 @@ from agent.datapath.pipeline.registers import EGRESS_NUMBER_MARK
 from agent.features.flowexport.connection import Connection, Way, reverse
 from agent.features.flowexport.history import Decision, Pod, Pods
 from agent.features.flowexport.places import AddressClassifier, AddressKind
+from apis.antrea.drops import DropReason
 from apis.flow.record import Flow, FlowType, RuleAction
 
 # Looks up a connection by its tuple in either direction, and returns both tuples.
@@ -157,7 +158,8 @@ class Describer:
         leaves = target in (AddressKind.OUTSIDE, AddressKind.NODE) and (
             egress is None or egress.action == RuleAction.ALLOW
         )
-        if leaves and (
+        is_strict_drop = egress is not None and not egress.policy and egress.rule == DropReason.STRICT_EGRESS
+        if (leaves or is_strict_drop) and (
             used := self._egress_by_number(EGRESS_NUMBER_MARK.extract(mark)) or self._egress(source, endpoint)
         ):
             flow.egress_name, flow.egress_ip, flow.egress_node_name = used.name, used.ip, used.node

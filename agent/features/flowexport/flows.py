@@ -14,6 +14,7 @@ from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, NORMAL, Builder
 from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.packet_in_flows import DENIED_METER, STORE_DENIED
+from apis.flow.words import WITHOUT_POLICY
 
 _FIRST = HIGH + 60  # before every other feature
 
@@ -29,6 +30,10 @@ def static(build: Builder, metered: bool, on: bool) -> Iterator[Flow]:
     copy = a.clone((a.meter(DENIED_METER) if metered else b"") + up) if on else b""
     denied = (r.OUTPUT.match(r.TO_CONTROLLER), STORE_DENIED.match(1))
     yield detour(build, t.OUTPUT, *denied, do=(copy, STORE_DENIED.load(0)))
+    again = a.resubmit(build.layout.number(t.DROPPED))
+    for reason in WITHOUT_POLICY if on else ():  # below Traceflow's flows, whose packets get no record
+        dropped = r.DROP_REASON.match(reason.code), r.DROP_COPIED.match(0)
+        yield build.flow(t.DROPPED, NORMAL + 1, *dropped, do=(copy, r.DROP_COPIED.load(1), again))
     marks = a.move(f.REG[0], f.CT_MARK, (r.PKT_SOURCE.first, r.PKT_SOURCE.last)) + r.ALLOWED_MARK.load(1)
     for version in families(build.layout):
         commit = build.commit(version, t.OUTPUT, marks)

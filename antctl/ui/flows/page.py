@@ -96,7 +96,10 @@ class FlowsPage(FilteredPage):
                 and tag("small", "via Service ", self._filter(service, "destination", f"service/{service}")),
                 flow.egress_name
                 and tag(
-                    "small", "via Egress ", self._filter(flow.egress_name, "egress"), f" as {flow.egress_ip}"
+                    "small",
+                    "via Egress ",
+                    self._filter(flow.egress_name, "egress"),
+                    flow.egress_ip and f" as {flow.egress_ip}",
                 ),
             ],
             self._filter(words.port(flow), "port", port)
@@ -125,6 +128,8 @@ class FlowsPage(FilteredPage):
                     self._filter(f"{each.namespace}/{each.name}".lstrip("/"), "policy"),
                 )
                 yield each.rule_name and tag("span.muted", f" rule {each.rule_name}")
+            elif each.reason_without_policy:
+                yield tag("span.muted", f" by {each}")
             elif each.stops:
                 yield tag("span.muted", f" {each.direction}: no NetworkPolicy allows it")
         yield _outcome(flow, "but")
