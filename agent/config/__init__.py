@@ -31,7 +31,7 @@ from agent.config.secondarynetwork import LINK_NAME, SecondaryNetwork
 from agent.config.section import FeatureSection, is_cidr
 from agent.config.wireguard import WireGuard
 from agent.net.model import Acceleration, IPNetwork, TrafficMode, TunnelUse
-from agent.net.wellknown import TUNNEL_PORTS
+from agent.net.wellknown import METADATA_SERVICES, TUNNEL_PORTS
 from compat.deprecation import warn_renamed
 from runtime import config, log, periods, tls
 from runtime.config import Defaulted, Inert, Section, check
@@ -323,7 +323,7 @@ class Settings:
     @property
     def egress_exempt(self) -> list[IPNetwork]:
         """The fixed destinations to which no Egress applies."""
-        return [*self.config.egress.exceptions, *(() if self.egress else self.pod_cidrs)]
+        return [*self.config.egress.exceptions, *METADATA_SERVICES, *(() if self.egress else self.pod_cidrs)]
 
     @property
     def tunnel_use(self) -> TunnelUse:

@@ -19,6 +19,22 @@ PROBE_PORT, PROBE_REPLY_PORT = 10352, 10353
 PROBE_IP = {4: ipaddress.ip_address("169.254.0.250"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eefc")}
 PROBE_NEXT_HOP = {4: PROBE_IP[4], 6: ipaddress.ip_address("fc01::aabb:ccdd:eefb")}
 
+# Instance metadata services. They describe the machine from which a request comes, and return its credentials.
+METADATA_SERVICES = tuple(
+    ipaddress.ip_network(address)
+    for address in (
+        "169.254.169.254",  # most clouds
+        "fd00:ec2::254",  # AWS
+        "fd20:ce::254",  # Google Cloud
+        "fd00:c1::a9fe:a9fe",  # Oracle Cloud
+        "fd00:a9fe:a9fe::1",  # Akamai
+        "100.100.100.200",  # Alibaba Cloud
+        "169.254.0.23",  # Tencent Cloud
+        "169.254.42.42",  # Scaleway
+        "fd00:42::42",  # Scaleway
+    )
+)
+
 EGRESS_MARKS = range(1, 256)  # each identifies one local Egress IP between Open vSwitch and the host
 
 EGRESS_REPLY_MAC = "aa:bb:cc:dd:ee:f1"  # hybrid mode: OVS tunnels the packets that the host sends to it

@@ -1,4 +1,4 @@
-"""Destinations that bypass Egress SNAT: exceptCIDRs, all Node IPs, this host's other IPs and ClusterIPs.
+"""Destinations that bypass Egress SNAT: exceptCIDRs, metadata services, Node and host IPs, and ClusterIPs.
 
 ClusterIPs are translated on the Pod's own Node, by AntreaProxy before the Egress tables or by kube-proxy
 after them, so such packets must not be tunneled to another Node.

@@ -29,6 +29,7 @@ from agent.datapath.pipeline.tables import Stage
 from agent.features.egress.model import Choice, LocalIP, PodEgress
 from agent.host.mac_mark import CARRIERS, CARRIERS_MASK, carrier
 from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface
+from agent.net.wellknown import METADATA_SERVICES
 from apis.antrea.drops import DropReason
 
 _PORT_BUCKETS = 64  # new connections are divided among addresses by six bits of their source port
@@ -45,7 +46,14 @@ class EgressMarkFlows:
         self.limits = t.EGRESS_QOS in build.layout
 
     def excepted(self, cidr: IPNetwork) -> list[Flow]:
-        return [self._to_host(HIGH, m.nw_dst(cidr))] if cidr.version in self._families else []
+        if cidr.version not in self._families:
+            return []
+        flows = [self._to_host(HIGH, m.nw_dst(cidr))]
+        for service in METADATA_SERVICES if self._node.egress else ():
+            if service.network_address in cidr:  # another Node must not get this Node's credentials
+                remote = r.PKT_SOURCE.match(r.FROM_TUNNEL), m.nw_dst(service)
+                flows.append(self._build.drop(DropReason.UNKNOWN_SENDER, t.EGRESS_MARK, HIGH + 1, *remote))
+        return flows
 
     def static(self) -> Iterator[Flow]:
         flow, gateway = self._build.flow, self._node.gateway_mac
