@@ -156,9 +156,7 @@ class PodAttacher:
                 )
             # Left by an interrupted attempt, so its ofport cannot be trusted.
             await self._parts.bridge.delete_port(name)
-        limit = self._parts.node.egress_mtu
-        route_mtu = limit if limit < mtu else 0
-        pod_end = veth.PodEndConfig(request.ifname, addresses, gateways, self._offloads, route_mtu)
+        pod_end = veth.PodEndConfig(request.ifname, addresses, gateways, self._offloads)
         host_mac = await self._parts.netlink.call(
             lambda: veth.connect(name, request.netns, mac, mtu, pod_end)
         )

@@ -34,14 +34,18 @@ async def update_pod_mtu(bridge: OVSBridge, netlink: Netlink, gateway: str, mtu:
 async def limit_pods(bridge: OVSBridge, netlink: Netlink, mtu: int) -> None:
     """Limit the packets that all Pods send to ``mtu``, or lift the limit where the interface implies it."""
     for port in bridge.ports():
-        if (pod := pod_interface(port)) is None or not (netns := port.external_ids.get("net-ns")):
-            continue
-        try:
-            await netlink.run(partial(set_route_mtu, pod, mtu), netns)
-        except (NetworkNamespaceGone, LinkNotFound):
-            continue
-        except OSError as error:
-            logger.error("Failed to set the MTU of Pod %s/%s to %d: %s. Recreate it", *pod.key, mtu, error)
+        if (pod := pod_interface(port)) is not None:
+            await limit_pod(netlink, pod, mtu)
+
+
+async def limit_pod(netlink: Netlink, pod: PodInterface, mtu: int) -> None:
+    """Like ``limit_pods``, for one Pod. A failure is only logged."""
+    try:
+        with suppress(NetworkNamespaceGone, LinkNotFound):
+            if pod.netns:
+                await netlink.run(partial(set_route_mtu, pod, mtu), pod.netns)
+    except OSError as error:
+        logger.error("Failed to set the MTU of Pod %s/%s to %d: %s. Recreate it", *pod.key, mtu, error)
 
 
 async def is_limited(bridge: OVSBridge, netlink: Netlink, pod: PodInterface, mtu: int) -> bool:
@@ -69,7 +73,8 @@ def set_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> None:
 
 
 def _has_route_mtu(pod: PodInterface, mtu: int, ipr: IPRoute) -> bool:
-    return {route.get(("metrics", "mtu")) for route in _default_routes(pod, ipr)} == {mtu}
+    limits = [route.get(("metrics", "mtu")) for route in _default_routes(pod, ipr)]
+    return bool(limits) and all(limit and limit <= mtu for limit in limits)
 
 
 def _default_routes(pod: PodInterface, ipr: IPRoute) -> list[Any]:

@@ -111,8 +111,8 @@ async def prepare_node(
         egress = False
         logger.warning("Egress has no effect on this Node. %s Then restart the agent.", egress_problem)
     removed = not tunnel_ofport and await bridge.remove_tunnel()
-    if egress_mtu or (removed and not chained):  # the gateway's MTU does not show this change
-        await limit_pods(bridge, netlink, egress_mtu or mtu)
+    if removed and not chained:  # the gateway's MTU does not show this change
+        await limit_pods(bridge, netlink, mtu)
     elif not chained:  # before the gateway, whose MTU shows whether this is done
         await update_pod_mtu(bridge, netlink, settings.host_gateway, mtu)
     gateway = await bridge.ensure_gateway(

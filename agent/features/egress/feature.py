@@ -19,6 +19,7 @@ from agent.features.egress.hostips.routes import TABLES
 from agent.features.egress.marks import MARKS_FILE, Marks
 from agent.features.egress.memberlist.client import Memberlist
 from agent.features.egress.parts import Datapath, Handover
+from agent.features.egress.pod_mtu import PodMTULimits
 from agent.features.egress.snat import SourceNAT
 from agent.features.egress.usage import Usage
 from agent.host.hostwatch import HostSubscription
@@ -97,6 +98,7 @@ class Egress(Feature, EgressProvider):
             programmer=agent.switch.programmer,
             ip_pools=bridging.pool_networks if bridging else None,
         )
+        self._mtu_limits = PodMTULimits(agent) if node.egress_mtu else None
         self._conflicts = ConflictMonitor(
             netlink, node.transport_ips, host.on_link, self.ips.egresses, self.ips.report_conflicts
         )
@@ -123,6 +125,8 @@ class Egress(Feature, EgressProvider):
 
     def start(self, supervisor: Supervisor) -> None:
         self.ips.start(supervisor)
+        if self._mtu_limits is not None:
+            self._mtu_limits.start(supervisor)
         if self.ips.egress is not None:
             supervisor.start("egress-ip-conflicts", self._conflicts.run, OnCrash.RESTART)
 
@@ -149,6 +153,8 @@ class Egress(Feature, EgressProvider):
             )
 
     async def before_traffic(self, pod_uid: str) -> bool:
+        if self._mtu_limits is not None:
+            await self._mtu_limits.apply()
         return await self.ips.before_traffic(pod_uid)
 
 

@@ -79,9 +79,8 @@ class PathMTU(Feature, PathMTUProvider):
     async def _check_pods(self) -> None:
         agent, mtu = self.agent, self.agent.node.mtu
         larger = await asyncio.to_thread(_with_larger_mtu, list(agent.interfaces), mtu)
-        limit = agent.node.egress_mtu or mtu
         for pod in larger - self._limited.keys():
-            self._limited[pod] = await is_limited(agent.switch.bridge, agent.host, pod, limit)
+            self._limited[pod] = await is_limited(agent.switch.bridge, agent.host, pod, mtu)
         self._limited = {pod: self._limited[pod] for pod in larger}
         self._oversized = tuple(sorted({"/".join(pod.key) for pod in larger if not self._limited[pod]}))
 

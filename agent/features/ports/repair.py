@@ -140,5 +140,5 @@ class PortRepair:
         node = self._agent.node
         offloads = Offloads.of_pods(node, disabled=self._agent.settings.config.disable_tx_checksum_offload)
         veth.configure(ipr, pod.ifname, *addressing(node, pod.ips, pod.subnet), offloads=offloads)
-        if node.egress_mtu:
+        if node.egress_mtu and any(pod.key in group for group in self._agent.policies.egress_groups.values()):
             set_route_mtu(pod, node.egress_mtu, ipr)
