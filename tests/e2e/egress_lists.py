@@ -14,7 +14,11 @@ from apis.labels import ZONE_LABEL
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, NODES
 from lab import pods
 from lab.addressing import OUTSIDE
+from lab.nodes import netns, sctp
+from tests.e2e.flowlab import outside
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, deliver, document, is_readable, selecting
+from tests.e2e.requests import run
+from tests.e2e.strictegress import explain, trace
 from tests.support.drops import counted
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -251,10 +255,74 @@ def assert_pods_return_to_the_older_egress(egress):
     egress.wait_until_seen_as("a", "a")
 
 
+def assert_pods_read_the_metadata_of_their_own_node(egress):
+    """The lab's outside host stands in for the metadata service. The lab has no link to any other network."""
+    services, host = (
+        ["169.254.169.254", "fd00:ec2::254"],
+        str(netns.path_of(egress.lab.directory.control_netns)),
+    )
+    for ip in services:
+        run(host, f"ip address add {ip} dev lo")
+        egress.callback(run, host, f"ip address del {ip}/{ip_address(ip).max_prefixlen} dev lo")
+    egress.prepare()
+    egress.add(egress.name, **egress.lists("a"), strictEnforcement=True)
+    egress.wait_until_seen_as("a", "a")
+    pod = egress.pods[1]
+    for ip, node_ip in zip(services, ("172.31.0.2", "fd00:31::2"), strict=True):
+        wait_until(lambda ip=ip: sources(pod, [ip], kind=TCP), equals={node_ip}, timeout=TIMEOUT)
+        review = str(explain(egress, pod, ip))
+        assert f"{node_ip} of Node node-2" in review
+        assert f"Egress {egress.name}" not in review
+    assert trace(egress, pod, services[0]) == "Leaves the pod network on Node node-2"
+
+
+def assert_sctp_associations_keep_their_address(egress):
+    """One association is older than the list of addresses, and one older than the preference for a zone."""
+    egress.prepare()
+    name, pod, ends, tags = egress.name, egress.pods[1], [], itertools.count(1)
+    for server in egress.servers:
+        family = socket.AF_INET6 if ":" in server else socket.AF_INET
+        with inside(pod.netns):
+            sender = egress.enter_context(socket.socket(family, socket.SOCK_RAW, sctp.PROTOCOL))
+        with outside(egress.lab):
+            receiver = egress.enter_context(socket.socket(family, socket.SOCK_RAW, sctp.PROTOCOL))
+        ends.append((sender, receiver, server))
+
+    def source(port, sender, receiver, server):
+        tag = next(tags)
+        sender.sendto(sctp.encode(sctp.Packet(port, 7000, 0, sctp.INIT, tag)), (server, 0))
+        while is_readable(receiver):
+            data, peer = receiver.recvfrom(200)
+            packet = sctp.decode(data if ":" in server else sctp.ip_payload(data))
+            if packet and packet.initiate_tag == tag:
+                return peer[0]
+        return None
+
+    def seen(port):
+        return [wait_until(lambda each=each: source(port, *each), timeout=TIMEOUT) for each in ends]
+
+    first, second, third = (fresh_port() for _ in range(3))
+    egress.add(name, egressIP=egress.ips["a"][0], externalIPPool=f"{name}-a")
+    wait_until(lambda: sources(pod, egress.servers[:1]), equals={egress.ips["a"][0]}, timeout=TIMEOUT)
+    assert wait_until(lambda: source(first, *ends[0]), timeout=TIMEOUT) == egress.ips["a"][0]
+    egress.patch(name, egressIP=None, externalIPPool=None, **egress.lists("ab"))
+    egress.wait_for_status(a="node-1", b="node-2")
+    egress.wait_until_seen_as("ab", "ab")
+    assert seen(second) == egress.ips["a"]
+
+    egress.give_each_node_a_zone()
+    egress.wait_until_seen_as("a", "b")
+    assert seen(third) == egress.ips["b"]
+    assert seen(second) == egress.ips["a"]
+    assert wait_until(lambda: source(first, *ends[0]), timeout=TIMEOUT) == egress.ips["a"][0]
+
+
 SCENARIOS = (
     assert_open_connections_lose_a_wrong_address,
     assert_connections_keep_their_address,
     assert_the_destination_decides,
     assert_services_and_policies_keep_the_address,
     assert_pods_return_to_the_older_egress,
+    assert_pods_read_the_metadata_of_their_own_node,
+    assert_sctp_associations_keep_their_address,
 )

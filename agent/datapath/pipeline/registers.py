@@ -92,6 +92,8 @@ PACKET_IN_TABLE = _reg(2, 0, 7)
 DROP_REASON = _reg(2, 8, 15)  # the code of a DropReason
 # For a DNS response: 0 until the agent's liveness port is tested, then NO_PORT if it may bypass the agent.
 AGENT_PORT = _reg(2, 16, 31)
+# Userspace datapath: an SCTP association that has left the cluster without a list's IP, or its EGRESS_NUMBER.
+SCTP_KNOWN, SCTP_EGRESS_NUMBER = _reg(2, 27, 27), _reg(2, 16, 26)
 DENIED_CONJUNCTION = _reg(3)  # the rule's id, where DENIED is set
 BY_HOLD = 0  # no rule has this id
 ENDPOINT_IP = {4: _reg(3), 6: Bits(f.XXREG[3], 0, 127)}  # chosen for a packet to a Service

@@ -50,6 +50,24 @@ def sctp_flows(build: Builder) -> Iterator[Flow]:
         )
 
 
+def remember_request(build: Builder, version: int, rank: int, *values: tuple[r.Bits, int]) -> bytes:
+    """Return the action that gives these register values to later packets with the same addresses and ports.
+
+    Only the learned flow with the lowest ``rank``, from 1, applies.
+    """
+    fields = (f.IPV4_SRC, f.IPV4_DST) if version == 4 else (f.IPV6_SRC, f.IPV6_DST)
+    return learn.learn(
+        build.layout.number(SCTP_LEARNED),
+        learn.match_value(f.ETH_TYPE, f.ETH_IPV4 if version == 4 else f.ETH_IPV6),
+        learn.match_value(f.IP_PROTO, f.PROTO_SCTP),
+        *(learn.match_field(each, each) for each in (*fields, f.SCTP_SRC, f.SCTP_DST)),
+        *(learn.load_value(bits.field, value, bits.first, bits.last) for bits, value in values),
+        priority=_LEARNED_PRIORITY - rank,
+        cookie=build.cookie,
+        idle_timeout=IDLE,
+    )
+
+
 def _learn_reply(build: Builder, version: int) -> bytes:
     source, target = (f.IPV4_SRC, f.IPV4_DST) if version == 4 else (f.IPV6_SRC, f.IPV6_DST)
     return learn.learn(

@@ -25,6 +25,7 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, LOW, MISS, NORMAL, Builder
 from agent.datapath.pipeline.entry import families
+from agent.datapath.pipeline.sctp import remember_request
 from agent.datapath.pipeline.tables import Stage
 from agent.features.egress.model import Choice, LocalIP, PodEgress
 from agent.host.mac_mark import CARRIERS, CARRIERS_MASK, carrier
@@ -59,11 +60,11 @@ class EgressMarkFlows:
         flow, gateway = self._build.flow, self._node.gateway_mac
         for version in self._families:
             from_tunnel = r.PKT_SOURCE.match(r.FROM_TUNNEL)
+            from_pod = r.PKT_SOURCE.match(r.FROM_POD), r.OTHER_IPAM.match(0)
             for first in self._requests(version):
-                yield flow(
-                    t.L3_FORWARDING, LOW, *first, r.PKT_SOURCE.match(r.FROM_POD), r.OTHER_IPAM.match(0),
-                    goto=t.EGRESS_MARK,
-                )  # fmt: skip
+                is_sctp = r.SCTP_REPLY.match(0) in first
+                do = (remember_request(self._build, version, 2, (r.SCTP_KNOWN, 1)),) if is_sctp else ()
+                yield flow(t.L3_FORWARDING, LOW, *first, *from_pod, do=do, goto=t.EGRESS_MARK)
                 yield flow(
                     t.L3_FORWARDING, LOW, *first, from_tunnel,
                     do=(a.set_mac(f.ETH_DST, gateway),), goto=t.EGRESS_MARK,
@@ -149,8 +150,10 @@ class EgressMarkFlows:
             return
         egress = (m.ip(version), r.EGRESS_STEP.match(r.TO_CHOOSE), r.EGRESS_NUMBER.match(choices[0].number))
 
-        def use(choice: Choice, priority: int, *match: bytes, step: int = r.TO_REMEMBER) -> Flow:
-            do = (r.EGRESS_NUMBER.load(choice.number), r.EGRESS_STEP.load(step))
+        def use(
+            choice: Choice, priority: int, *match: bytes, step: int = r.TO_REMEMBER, learn: bytes = b""
+        ) -> Flow:
+            do = (r.EGRESS_NUMBER.load(choice.number), r.EGRESS_STEP.load(step), learn)
             if choice.mark:
                 return self._marked(choice.mark, *egress, *match, priority=priority, do=do)
             return self._tunneled(choice.ip, ends.get(choice.ip), *egress, *match, priority=priority, do=do)
@@ -167,6 +170,18 @@ class EgressMarkFlows:
             for protocol in (f.PROTO_TCP, f.PROTO_UDP) if index else ():
                 yield use(preferred[index], NORMAL + 3, m.tp_src(protocol, port, mask, version))
         yield use(preferred[0], NORMAL + 2)
+        if not self._node.userspace_datapath:
+            return
+
+        # SCTP is not tracked there, so a learned flow takes the place of the connection's mark.
+        def remember(choice: Choice) -> bytes:
+            return remember_request(self._build, version, 1, (r.SCTP_EGRESS_NUMBER, choice.number))
+
+        sctp = m.protocol(f.PROTO_SCTP, version)
+        for choice in choices:
+            yield use(choice, NORMAL + 5, sctp, r.SCTP_EGRESS_NUMBER.match(choice.number), step=0)
+        yield use(choices[0], NORMAL + 4, sctp, r.SCTP_KNOWN.match(1), step=0, learn=remember(choices[0]))
+        yield use(preferred[0], NORMAL + 3, sctp, step=0, learn=remember(preferred[0]))
 
     def remote(self, ip: IPAddress, end: IPAddress | None) -> Iterator[Flow]:
         """Yield the flow that records a remote Egress IP in new connections. The host never sees them."""
