@@ -17,8 +17,8 @@ MOST_IPS = 255  # the number of Egress marks
 
 class Egress(FeatureSection):
     except_cidrs: list[str] = field(name="exceptCIDRs", default_factory=list)
-    """Destination CIDRs to which no Egress applies, in addition to the cluster's own addresses and the clouds'
-    [metadata addresses](docs/tasks/egress-addresses.md#exempt-destinations)."""
+    """Destination CIDRs to which no Egress applies, in addition to the cluster's own addresses and the
+    clouds' [metadata addresses](docs/tasks/egress-addresses.md#exempt-destinations)."""
     max_egress_ips_per_node: Defaulted[int] = field(name="maxEgressIPsPerNode", default=MOST_IPS)
     """The maximum number of Egress IPs from ExternalIPPools on one Node, up to 255. The Node annotation
     `node.antrea.io/max-egress-ips` overrides it."""

@@ -19,7 +19,7 @@ PROBE_PORT, PROBE_REPLY_PORT = 10352, 10353
 PROBE_IP = {4: ipaddress.ip_address("169.254.0.250"), 6: ipaddress.ip_address("fc01::aabb:ccdd:eefc")}
 PROBE_NEXT_HOP = {4: PROBE_IP[4], 6: ipaddress.ip_address("fc01::aabb:ccdd:eefb")}
 
-# Instance metadata services. They describe the machine from which a request comes, and return its credentials.
+# Instance metadata services. They return the description and credentials of the machine that asks.
 METADATA_SERVICES = tuple(
     ipaddress.ip_network(address)
     for address in (

@@ -36,6 +36,7 @@ def several(*nodes: str) -> dict[str, Any]:
 
 PARTNER = egress("192.0.2.8", destinations=[{"cidr": "198.51.100.0/24", "except": ["198.51.100.8/32"]}])
 STRANDED = egress(assigned=False, externalIPPool="p", strictEnforcement=True)
+ONLY_DROPS = {"masquerade": True, "egress": False, "strictDrops": True}
 
 CASES = {
     "same subnet": (USUAL, [], NEAR, [NODE]),
@@ -59,6 +60,8 @@ CASES = {
     "strict": (USUAL, [STRANDED, egress("192.0.2.8")], FAR, []),
     "strict, other family": (USUAL, [egress("fd00::9", strictEnforcement=True)], FAR, []),
     "strict, exceptCIDRs": ({**USUAL, "exceptCIDRs": ["192.0.2.0/24"]}, [STRANDED], NEAR, [NODE]),
+    "strict, Node without Egress IPs": (ONLY_DROPS, [egress(), egress(strictEnforcement=True)], FAR, []),
+    "not strict, Node without Egress IPs": (ONLY_DROPS, [egress()], NEAR, [NODE]),
     "strict, another not fetched": (USUAL, [STRANDED, {}], FAR, ["the IP of Egress 1"]),
     "Egress not fetched": (USUAL, [{}], NEAR, ["the IP of Egress 0", NODE]),
     "malformed": ([], [], NEAR, [NODE, "203.0.113.1 of Node n", "10.0.1.1 of Node n", OWN]),

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 
-from client.resources import EGRESSES, GROUP_EVENTS
+from client.resources import EGRESSES, GROUP_EVENTS, PODS
 from lab import pods
 from lab.addressing import OUTSIDE, routers
 from lab.handle import Lab
@@ -22,6 +22,7 @@ from lab.nodes import netns
 from tests.e2e.egress_lists import LOST, sources
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, is_readable
 from tests.e2e.requests import run
+from tests.e2e.strictegress import assert_tools_show_the_drop
 from tests.support.kubeproxy import kube_proxy_in_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -74,6 +75,20 @@ def transfer(egress: MovingEgress, kind: int) -> None:
             run(str(netns.path_of(egress.lab.directory.control_netns)), f"ip -{version} route flush cache")
 
 
+def _check_mtu_follows_selection(egress: MovingEgress) -> None:
+    labels = {"default/new-selected": {"app": egress.name}, "default/new-other": {}}
+    egress.apply([pods.pod(key, own, node="node-3") for key, own in labels.items()])
+    ready = egress.call(lambda client: egress.lab.wait_pods_ready(client, list(labels), TIMEOUT))
+    new = {pod.name: pod for pod in ready}
+    assert {name: route_mtu(pod) for name, pod in new.items()} == {
+        "new-selected": TUNNEL_MTU,
+        "new-other": MTU,
+    }
+    unselect = {"metadata": {"labels": {"app": None}}}
+    egress.call(lambda client: client.patch(PODS.path("new-selected", "default"), unselect))
+    wait_until(lambda: route_mtu(new["new-selected"]), equals=MTU, timeout=TIMEOUT)
+
+
 def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
     """The agents start without Egress, and so without a tunnel, until ``enable`` is called."""
     with MovingEgress(lab, "routed", ["172.31.0.150", "fd00:31::150"]) as egress:
@@ -82,9 +97,11 @@ def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
         old = egress.call(lambda client: lab.wait_pods_ready(client, list(keys), TIMEOUT))
         assert {route_mtu(pod) for pod in old} == {MTU}
         enable()
+        assert {route_mtu(pod) for pod in old} == {MTU}
         egress.create("node-1")
         egress.pods += old
-        assert {route_mtu(pod) for pod in egress.pods} == {TUNNEL_MTU}
+        wait_until(lambda: {route_mtu(pod) for pod in egress.pods}, equals={TUNNEL_MTU}, timeout=TIMEOUT)
+        _check_mtu_follows_selection(egress)
         transfer(egress, TCP)
         transfer(egress, UDP)
         with egress.connections_survive():
@@ -146,6 +163,7 @@ def _check_strict_drop(egress: MovingEgress) -> None:
     wait_until(lambda: not is_dropped(), timeout=TIMEOUT)
     egress.call(lambda client: client.patch(path, {"spec": {"strictEnforcement": True}}))
     wait_until(is_dropped, timeout=TIMEOUT)
+    assert_tools_show_the_drop(egress, egress.egresses[0], pod)
     warning = "The Egress drops the traffic of Pods on Node node-3"
     wait_until(lambda: warning in str(egress.get(GROUP_EVENTS.path())), timeout=TIMEOUT)
     with inside(pod.netns):

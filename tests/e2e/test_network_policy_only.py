@@ -14,6 +14,7 @@ import subprocess
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 from unittest.mock import patch
 
@@ -26,12 +27,15 @@ from antctl.install import unprotected
 from antctl.kube.client import Kube
 from antctl.status import reporting
 from apis.antrea.agentinfos import unprotected_pods
-from client.resources import GROUP_EVENTS
+from client.resources import GROUP_EVENTS, PODS
+from lab import pods as manifests
 from lab.addressing import routers
 from lab.handle import Lab
+from lab.inventory import LabPod
 from lab.nodes import netns
 from lab.nodes.kubelet.config import CNI_PATH, KubeletConfig, read
-from tests.e2e import earlypods
+from tests.e2e import earlypods, strictegress
+from tests.e2e.handover import MovingEgress
 from tests.e2e.policysets import Generator
 from tests.e2e.runner import Arena, arena_of
 from tests.e2e.test_faults import policy
@@ -98,6 +102,24 @@ async def test_only_its_own_node_reaches_a_closed_pod(arena: Arena, version: int
     pod = pod_on(arena, "node-1")
     assert connects(arena.lab, "node-1", str(pod.ip(version)))
     assert not connects(arena.lab, "node-2", str(pod.ip(version)))
+
+
+async def test_a_strict_egress_drops_only_traffic_that_leaves_the_cluster(arena: Arena) -> None:
+    clients = [manifests.pod("default/strict", node="node-1")]
+    peers = [pod_on(arena, node) for node in NODES]
+
+    def explain(egress: MovingEgress, client: LabPod) -> None:
+        """The primary plugin has given a Pod an address that is in no known range."""
+        ip, path = "192.0.2.77", f"{PODS.path('unknown', 'default')}/status"
+        egress.apply([manifests.pod("default/unknown", node="elsewhere")])
+        egress.call(lambda kube: kube.patch(path, {"status": {"podIP": ip, "podIPs": [{"ip": ip}]}}))
+        egress.call(lambda kube: kube.patch(path, {"status": {"phase": "Running"}}))
+        review = partial(strictegress.explain, egress, client, ip)
+        wait_until(lambda: "add its range to podCIDRs" in str(review()), review, timeout=120)
+        assert review()["verdict"] == "Denied"
+        egress.call(lambda kube: kube.patch(path, {"status": {"phase": "Succeeded"}}))
+
+    await asyncio.to_thread(strictegress.check_mode_without_egress_ips, arena.lab, clients, peers, explain)
 
 
 def connects(lab: Lab, node: str, address: str) -> bool:

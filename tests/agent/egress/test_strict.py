@@ -2,17 +2,21 @@
 
 import asyncio
 from dataclasses import replace
+from ipaddress import ip_network
 
 import pytest
 
 from agent.datapath.pipeline.programmer import FlowProgrammer
+from agent.datapath.pipeline.tables import EGRESS_MARK, Layout
 from agent.features.egress.exceptions import ExceptCIDRs
 from agent.features.egress.flows import EgressFlows
 from agent.features.egress.model import PodEgress
 from agent.features.egress.unsupported import StrictDrops
+from agent.net.model import TrafficMode
 from apis.egress_routes import EVERYWHERE
+from client.watch import WatchFrame
 from tests.agent.egress.test_controller import POOLED, world_with
-from tests.agent.egress.world import World
+from tests.agent.egress.world import World, raw
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.waiting import eventually
 
@@ -61,6 +65,32 @@ async def test_a_node_without_a_tunnel_drops_with_the_usual_flows_until_the_egre
     await world.delete(world.egresses, "e")
     await drops.install()
     assert declared(programmer) == flows_with_a_tunnel(tmp_path, [])
+
+
+async def test_a_deleted_egress_drops_nothing_while_no_controller_removes_its_group(tmp_path):
+    world = World()
+    world.pod("node1", "pod1")
+    programmer, drops = without_a_tunnel(world, tmp_path)
+    await world.egress("e", POOLED, node1="pod1")
+    await drops.install()
+    await world.egresses.events([WatchFrame("DELETED", raw({"metadata": {"name": "e"}}))])
+    await drops.install()
+    assert declared(programmer) == flows_with_a_tunnel(tmp_path, [])
+
+
+@pytest.mark.parametrize("mode", [{"traffic_mode": TrafficMode.POLICY_ONLY}, {"uplink_ofport": 4}])
+def test_strict_egresses_renumber_no_table_in_a_mode_without_egress_ips(mode):
+    before, now = (Layout.for_node(replace(NODE1, egress_unsupported=on, **mode)) for on in (False, True))
+    assert now.fingerprint == before.fingerprint
+    assert EGRESS_MARK in now
+
+
+def test_requests_of_other_nodes_for_the_metadata_service_are_dropped(tmp_path):
+    programmer = FlowProgrammer("/nowhere", node := replace(NODE1, egress=True), tmp_path)
+    EgressFlows(programmer, node).install_static([ip_network("169.254.0.0/16")])
+    (flow,) = (each for each in declared(programmer) if "nw_dst=169.254.169.254" in each)
+    assert "reg0=0x1/0xf" in flow
+    assert "resubmit(,250)" in flow
 
 
 async def test_a_node_without_a_tunnel_follows_a_strict_egress_without_gossip(tmp_path):

@@ -15,7 +15,8 @@ from agent.core.nodes.objects import NodeFacts
 from agent.core.providers import UsedEgress
 from agent.core.services.objects import read_service
 from agent.datapath.openflow.codec.events import PacketIn
-from agent.datapath.pipeline.tables import Layout
+from agent.datapath.pipeline.registers import DROP_REASON
+from agent.datapath.pipeline.tables import DROPPED, Layout
 from agent.features.flowexport import backlog, denied
 from agent.features.flowexport.connection import Connection, Way, reverse
 from agent.features.flowexport.describing import Describer
@@ -23,8 +24,12 @@ from agent.features.flowexport.history import Rules
 from agent.features.flowexport.http import requests
 from agent.net.frame import frame
 from agent.net.model import Direction, OFPort, PolicyReference, PolicyRule
+from aggregator.redaction import redact
+from apis.antrea.drops import DropReason
+from apis.flow import words
 from apis.flow.record import EndReason, FlowType
 from tests.agent.flowexport.parts import POD, Parts, dropped, packed
+from tests.agent.packets.events import packet_in
 from tests.agent.pipeline.nodes import NODE1
 
 IDLE, ACTIVE, END = EndReason
@@ -92,6 +97,32 @@ def test_a_flood_of_denied_packets_is_bounded(monkeypatch: pytest.MonkeyPatch) -
     parts.tracker.begin_poll()
     assert [flow.packet_delta_count for flow in parts.due()] == [2, 1, 1]
     assert dropped("denied") - before == 2
+
+
+@pytest.mark.parametrize(
+    ("reason", "verdict", "egress"),
+    [
+        (DropReason.STRICT_EGRESS, "dropped by a strict Egress", "out"),
+        (DropReason.UNREACHABLE_CLUSTER, "dropped by the ClusterSet", ""),
+    ],
+)
+def test_a_drop_without_a_policy_has_a_record_with_its_reason(
+    reason: DropReason, verdict: str, egress: str
+) -> None:
+    parts, layout = Parts(), Layout.for_node(NODE1)
+    parts.tracker.describer = Describer(
+        "node-1", parts.pods, parts.places, egress=lambda *_: UsedEgress("out", "", "")
+    )
+    packet = frame(bytes(6), bytes(6), packed(POD), packed("192.0.2.9"), 17, bytes(8), 64)
+    event = packet_in(packet, {2: reason.code << DROP_REASON.first}, table=layout.number(DROPPED))
+    denied.Denied(parts.tracker, layout, parts.losses).handle(event)
+    parts.tracker.begin_poll()
+    (flow,) = parts.due()
+    assert flow.egress_name == egress
+    for shown in (flow, redact(flow, {"shop"})):
+        assert words.drop_reason(shown) is reason
+        assert words.verdict(shown).startswith(verdict)
+        assert not any(each.isolates for each in words.decisions(shown))
 
 
 def rule(name: str) -> PolicyRule:
