@@ -9,8 +9,8 @@ _INTRODUCTION = """\
 A Node drops or rejects a packet for one of these reasons. All but the last two are values of `reason` in
 the [metric](metrics.md) `antrea_agent_dropped_packets_total`. `antctl explain`, `antctl traceflow` and
 `antctl flows` print a reason as `drop reason`, and as `dropReason` in JSON. They do not report rate limits,
-held DNS responses or Suricata's verdicts, and flow records exist only for the drops of policies, `StrictEgress` and
-`UnreachableCluster`.
+held DNS responses or Suricata's verdicts, and flow records exist only for the drops of policies,
+`StrictEgress` and `UnreachableCluster`.
 To find the cause of a drop, see [Troubleshoot a connection](../operations/troubleshoot-connection.md)."""
 _DETAILS = """\
 The agent reads its counters every five seconds, and Suricata's can take ten seconds to appear. Some drops are

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import shlex
@@ -49,12 +50,13 @@ from tests.docs.pages import DOCS, code
 from tests.docs.reader import LabReader
 from tests.e2e.layer7lab import HTTP, answered, connect, enforce, policy, serving
 from tests.e2e.requests import expect, request, run
+from tests.e2e.strictegress import check_mode_without_egress_ips
 from tests.e2e.test_egress import pool_and_egress
 from tests.support.ippools import ip_pool, pod, stateful_set
-from tests.support.lab import running_lab
+from tests.support.lab import command, running_lab
 from tests.support.patience import stretched
 from tests.support.podnet import arrives, inside, udp_socket
-from tests.support.waiting import API_ERRORS, eventually
+from tests.support.waiting import API_ERRORS, eventually, wait_until
 
 pytestmark = [pytest.mark.lab, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
 
@@ -107,13 +109,13 @@ def add_vlan_router(lab: Lab, router: str) -> None:
     """Give the router an interface in each VLAN. A bridge of node-2's OVS tags for kernels without 8021q."""
     switch = "add-br vlans -- set bridge vlans datapath_type=netdev"
     node = str(lab.node_netns("node-2"))
-    for name, setting, command in (
+    for name, setting, setup in (
         ("trunk", "trunks=11,12", "ip link set trunk master underlay"),
         ("vlan11", "tag=11", "ip addr add 192.168.11.1/24 dev vlan11"),
         ("vlan12", "tag=12", "ip addr add 192.168.12.1/24 dev vlan12"),
     ):
         pair = f"ip link add {name} mtu 1600 up type veth peer {name}-p mtu 1600 netns {Path(node).name}"
-        run(router, pair, f"ethtool -K {name} tx off", command)
+        run(router, pair, f"ethtool -K {name} tx off", setup)
         with inside(node):
             keep_kernel_out(f"{name}-p")
         run(node, f"ip link set {name}-p up")
@@ -219,6 +221,23 @@ async def test_an_egress_reports_that_it_has_no_effect(network: Network) -> None
     await eventually(is_reported)
     await network.kube.delete(EGRESSES.path("unused"))
     await network.kube.delete(EXTERNAL_IP_POOLS.path("unused"))
+
+
+async def test_a_strict_egress_drops_only_traffic_that_leaves_the_cluster(network: Network) -> None:
+    clients = [pod("strict-pool", "node-1", {POOLS: "v11"}), pod("strict-cidr", "node-1", {})]
+
+    def has_flow_record(*_: object) -> None:
+        argv = [command("antctl"), "flows", "--from", "default/strict-pool", "--to", OUTSIDE[4]]
+        argv += ["--kubeconfig", str(network.lab.kubeconfig)]
+        wait_until(
+            lambda: (
+                "drop reason: StrictEgress" in subprocess.run(argv, capture_output=True, text=True).stdout
+            ),
+            timeout=120,
+        )
+
+    peers = list(network.pods.values())
+    await asyncio.to_thread(check_mode_without_egress_ips, network.lab, clients, peers, has_flow_record)
 
 
 @pytest.mark.packets("AntreaIPAM")
