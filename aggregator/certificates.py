@@ -15,17 +15,20 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from typing import Any
 
+import msgspec
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from aggregator.identity import Identity
-from apis.flow.query import GROUP, VERSION
+from apis.flow import standin
 from apiserver.certificates import KeyPair
 from apiserver.issuing import create_authority, issue
 from client.errors import ApiError
 from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS, Resource
 from client.rest import RestClient
 from runtime import log
+from runtime.backoff import Backoff
+from runtime.loopclock import loop_time
 from runtime.tls import KeyType
 
 logger = log.get(__name__)
@@ -48,6 +51,9 @@ class Certificates:
         self._namespace = namespace
         self._names = [name for name in (f"{NAME}.{namespace}.svc", address) if name]
         self._identity: Identity | None = None
+        # If kube-apiserver cannot reach this process, each return blocks the deletion of Namespaces again.
+        self._returns = Backoff(initial=60, maximum=300, jitter=0, reset_after=600)
+        self._next_return = float("-inf")
 
     async def sync(self) -> Identity:
         """Reissue certificates that are missing, damaged or expiring. Raises ApiError and
@@ -77,11 +83,25 @@ class Certificates:
         return pair
 
     async def _publish_bundle(self, bundle: str) -> None:
-        """Set the APIService's caBundle, if it points to this aggregator; a cluster may have several."""
-        path = API_SERVICES.path(f"{VERSION}.{GROUP}")
-        spec = (await self._read(path)).get("spec", {})
-        if (spec.get("service") or {}).get("namespace") == self._namespace and spec.get("caBundle") != bundle:
-            await self._kube.patch(path, {"spec": {"caBundle": bundle}})
+        """Set the APIService's caBundle, if it belongs to this aggregator; a cluster may have several.
+
+        Also take it back from antrea-controller, which stands in while the aggregator is unavailable.
+        """
+        path = API_SERVICES.path(standin.API_SERVICE)
+        found = await self._read(path)
+        spec, replaced = found.get("spec", {}), standin.replaced_service(found)
+        service = msgspec.to_builtins(replaced) or spec.get("service") or {}
+        if service.get("namespace") != self._namespace or (replaced and loop_time() < self._next_return):
+            return
+        if replaced or spec.get("caBundle") != bundle:
+            version = found["metadata"]["resourceVersion"]
+            metadata = {"resourceVersion": version, "annotations": {standin.SAVED: None}}
+            await self._kube.patch(
+                path, {"metadata": metadata, "spec": {"service": service, "caBundle": bundle}}
+            )
+        if replaced:
+            self._next_return = loop_time() + self._returns.next()
+            logger.info("Took the APIService %s back from antrea-controller", standin.API_SERVICE)
 
     async def _read(self, path: str) -> Any:
         try:

@@ -178,6 +178,8 @@ def refusal(path: str, answer: Answer) -> str:
     parts = path.split("/")
     if len(parts) < 4 or parts[1] != "apis":
         return message
+    if answer.status == 503 and parts[2] == "flow.antrea.io":
+        return f"{message}. To find out why, run `antctl status`"
     if answer.status == 503 and parts[2].endswith(".antrea.io"):
         return (
             f"{message}: antrea-controller does not answer (yet). To find out why, run "

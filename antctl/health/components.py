@@ -27,6 +27,7 @@ from antctl.kube.pods import container_statuses, diagnose, is_unreachable, node_
 from antctl.output import decode
 from apis.antrea.health import ENCRYPTION, HELD_PODS, Finding
 from apis.antrea.traceflows import NAMESPACE_LABEL
+from apis.flow import standin
 from apis.flow.query import GROUP as FLOW_GROUP
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
@@ -256,6 +257,12 @@ def agent_reports(kube: Kube, nodes: Collection[str]) -> list[Problem]:
     return component.problems
 
 
+_CHECK_SERVICE = (
+    "Check that the Service {namespace}/{name} has ready Pods, and that no firewall blocks "
+    "kube-apiserver (docs/get-started/install.md#firewall-ports)."
+)
+
+
 def api_services(kube: Kube) -> Component:
     parts = [manifests.BASE, *([manifests.FLOWS] if kube.get(AGGREGATOR) else [])]
     expected = [name_of(obj) for obj in manifests.own_objects(parts).values() if obj["kind"] == "APIService"]
@@ -268,16 +275,18 @@ def api_services(kube: Kube) -> Component:
             problems.append(Problem(name, "the APIService is missing", REINSTALL))
         elif (available := condition(found[name], "Available")).get("status") != "True":
             problems.append(_unavailable(found[name], available.get("message") or "it is not available"))
+        elif replaced := standin.replaced_service(found[name]):
+            reason = "antrea-controller stands in, because kube-apiserver does not reach flow-aggregator"
+            problems.append(
+                Problem(name, reason, _CHECK_SERVICE.format(namespace=replaced.namespace, name=replaced.name))
+            )
     return Component(f"{len(names) - len(problems)}/{len(names)} available", problems)
 
 
 def _unavailable(api_service: Object, cause: str) -> Problem:
     """Kubernetes deletes a Namespace only if it can discover all API groups."""
     name, spec = name_of(api_service), api_service["spec"]
-    remedy = (
-        "Check that the Service {namespace}/{name} has ready Pods, and that no firewall blocks "
-        "kube-apiserver (docs/get-started/install.md#firewall-ports)."
-    ).format(**spec["service"])
+    remedy = _CHECK_SERVICE.format(**spec["service"])
     if spec.get("group") == FLOW_GROUP:
         remedy += (
             f" To leave the aggregator stopped, run kubectl delete apiservice {name}, "

@@ -10,10 +10,14 @@ spec:
     - {name: flowstream-grpc, port: 14740, protocol: TCP, targetPort: 14740}
     - {name: api, port: 443, protocol: TCP, targetPort: 10348}
 ---
-# The aggregator sets the caBundle.
+# The aggregator sets the caBundle. While it is down, antrea-controller changes spec.service to its own, because an
+# unavailable APIService blocks the deletion of Namespaces.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
-metadata: {name: v1alpha1.flow.antrea.io, labels: {app: flow-aggregator}}
+metadata:
+  name: v1alpha1.flow.antrea.io
+  labels: {app: flow-aggregator}
+  annotations: {flow.antrea.io/allow-stand-in: "true"}
 spec:
   group: flow.antrea.io
   version: v1alpha1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import ssl
 import time
 from collections.abc import AsyncIterator
@@ -12,6 +13,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from apis.flow import standin
 from apiserver.dynamiccertificates.rotation import split
 from client.resources import API_SERVICES, CONFIG_MAPS, CP_NETWORK_POLICIES, NAMESPACES
 from controller.features.installation import apiservice
@@ -81,7 +83,10 @@ async def test_the_cluster_identity_is_the_uid_of_kube_system(plane: ControlPlan
     assert identity["data"] == {"uuid": (await plane.json(NAMESPACES.path("kube-system")))["metadata"]["uid"]}
 
 
-async def test_the_aggregators_apiservice_is_deleted_only_with_its_namespace(plane: ControlPlane) -> None:
+@pytest.mark.parametrize("replaced", [False, True])
+async def test_the_aggregators_apiservice_is_deleted_only_with_its_namespace(
+    plane: ControlPlane, replaced: bool
+) -> None:
     async def unregistered() -> bool:
         return apiservice.NAME.encode() not in await plane.kube.get(API_SERVICES.path())
 
@@ -90,6 +95,13 @@ async def test_the_aggregators_apiservice_is_deleted_only_with_its_namespace(pla
     await plane.create(namespace("flow-aggregator"), registration)
     await asyncio.sleep(1)  # the controller checks an unavailable APIService at once
     assert not await unregistered()
+    saved = {standin.SAVED: json.dumps(registration["spec"]["service"])}
+    if replaced:
+        patch = {"metadata": {"annotations": saved}, "spec": {"service": {"name": "antrea"}}}
+        await plane.kube.patch(API_SERVICES.path(apiservice.NAME), patch)
+        discovery = "/apis/flow.antrea.io/v1alpha1"
+        await eventually(lambda: plane.json(discovery), "the controller stands in", ignoring=API_ERRORS)
+        assert not await unregistered()
     await plane.kube.delete(NAMESPACES.path("flow-aggregator"))
     await eventually(unregistered, "the APIService is deleted", ignoring=API_ERRORS)
 

@@ -21,9 +21,10 @@ from aggregator.certificates import CA_CONFIG_MAP, CLIENT_SECRET, NAME
 from aggregator.store.resource import MAX_EMPTY_WATCHES
 from antctl.health import components
 from antctl.kube.client import Kube
+from apis.flow import standin
 from client import kubeconfig
 from client.flowsenders import ClientTLS, CollectorError, connect
-from client.resources import CONFIG_MAPS, SECRETS
+from client.resources import API_SERVICES, CONFIG_MAPS, SECRETS
 from client.rest import RestClient
 from client.watch import watch
 from lab import apply, bootstrap
@@ -40,6 +41,7 @@ from tests.support.waiting import API_ERRORS, eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(600)]
 
 FLOWS = "/apis/flow.antrea.io/v1alpha1/flows"
+INFO = "/apis/flow.antrea.io/v1alpha1/flowaggregatorinfos/flow-aggregator"
 API_SERVICE = "v1alpha1.flow.antrea.io"
 ARGO_CD = "argocd-application-controller/v0.0.0 (linux/amd64) kubernetes/$Format"
 
@@ -73,13 +75,19 @@ async def aggregator(plane: ControlPlane, cluster: Cluster, store: bool) -> Asyn
         "runDir": str(directory),
         "certificateDir": str(directory / "certs"),
     }
-    (path := directory / f"{NAME}.conf").write_text(yaml.safe_dump(settings))
-    arguments = (sys.executable, command(NAME), "--config", str(path))
+    (directory / f"{NAME}.conf").write_text(yaml.safe_dump(settings))
+    async with aggregator_process(plane, cluster):
+        yield grpc
+
+
+@asynccontextmanager
+async def aggregator_process(plane: ControlPlane, cluster: Cluster) -> AsyncIterator[None]:
+    arguments = (sys.executable, command(NAME), "--config", str(plane.directory / NAME / f"{NAME}.conf"))
     process = await asyncio.create_subprocess_exec(*arguments, env=os.environ | flows.POD)
     try:
-        await eventually(lambda: cluster.get(FLOWS.rpartition("/")[0]), ignoring=API_ERRORS)
+        await eventually(lambda: cluster.get(INFO), ignoring=API_ERRORS)
         await eventually(plane.discovered, ignoring=API_ERRORS)
-        yield grpc
+        yield
     finally:
         process.terminate()
         await process.wait()
@@ -246,7 +254,7 @@ async def test_kubectl_and_released_clients_watch_flows(plane: ControlPlane, clu
                 await process.wait()
 
 
-async def test_status_names_the_apiservices_that_block_namespace_deletion(
+async def test_only_a_stopped_controller_blocks_namespace_deletion(
     plane: ControlPlane, cluster: Cluster, kube: Kube
 ) -> None:
     async def discovery_failure(namespace: str) -> str:
@@ -270,13 +278,30 @@ async def test_status_names_the_apiservices_that_block_namespace_deletion(
         assert all("cannot finish deleting any Namespace" in each.reason for each in problems())
         return problems()
 
-    async with aggregator(plane, cluster, store=False):
-        pass
-    [problem] = await blocked("first", 1)
-    remedy = f"delete apiservice {API_SERVICE}"
-    assert f"kubectl {remedy}" in problem.remedy
-    cluster.kubectl(*remedy.split())
-    await asyncio.to_thread(cluster.kubectl, "wait", "--for=delete", "namespace/first", "--timeout=55s")
+    async def is_replaced() -> bool:
+        found = await cluster.get(API_SERVICES.path(API_SERVICE))
+        managers = {each["manager"] for each in found["metadata"]["managedFields"]}
+        return bool(standin.replaced_service(found)) and "antrea-controller" not in managers
 
-    await plane.kill("controller")
-    await blocked("second", 4)
+    async with aggregator(plane, cluster, store=False):
+        spec = (await cluster.get(API_SERVICES.path(API_SERVICE)))["spec"]
+    await eventually(is_replaced, timeout=180)
+    cluster.kubectl("create", "namespace", "first")
+    await asyncio.to_thread(cluster.kubectl, "delete", "namespace", "first", "--timeout=55s")
+    with pytest.raises(API_ERRORS, match="flow-aggregator is not running"):
+        await cluster.get(FLOWS)
+    [problem] = (await asyncio.to_thread(components.api_services, kube)).problems
+    assert "antrea-controller stands in" in problem.reason
+
+    # Helm 4 applies on the server, and stops at a conflict.
+    [manifest] = (each for each in apply.read(flows.MANIFESTS) if each["kind"] == "APIService")
+    (path := plane.directory / "apiservice.json").write_text(json.dumps(manifest))
+    cluster.kubectl("apply", "--server-side", "--dry-run=server", "--field-manager=helm", "-f", str(path))
+
+    async with aggregator_process(plane, cluster):
+        found = await cluster.get(API_SERVICES.path(API_SERVICE))
+        assert (found["spec"], standin.SAVED in found["metadata"]["annotations"]) == (spec, False)
+        with pytest.raises(API_ERRORS, match="flow-aggregator keeps no flows"):
+            await cluster.get(FLOWS)
+        await plane.kill("controller")
+        await blocked("second", 4)

@@ -1,1 +1,1 @@
-"""Create the cluster identity ConfigMap, and delete the APIService of a removed flow aggregator."""
+"""Create the cluster identity ConfigMap, and maintain the flow aggregator's APIService while it is down."""

@@ -11,12 +11,14 @@ from typing import NamedTuple
 
 import msgspec
 
+from apis.flow import standin
 from client.errors import ApiError, ConnectionFailed
 from client.informer import Informer
 from client.reflector import Reflector
 from client.resources import API_SERVICES
 from client.rest import RestClient
 from controller.features.installation.namespaces import namespace_metadata
+from controller.features.installation.standin import is_available
 from runtime import log
 from runtime.backoff import Backoff
 from runtime.health import Severity
@@ -24,8 +26,8 @@ from runtime.workqueue import ReconcileLoop
 
 logger = log.get(__name__)
 
-NAME = "v1alpha1.flow.antrea.io"
-POLL_SECONDS = 5.0  # between checks of the Namespace while the APIService is unavailable
+NAME = standin.API_SERVICE
+POLL_SECONDS = 5.0  # between checks of the Namespace while the aggregator is unavailable
 
 
 class _Unavailable(NamedTuple):
@@ -35,9 +37,10 @@ class _Unavailable(NamedTuple):
 
 def _read_unavailable(raw: bytes | msgspec.Raw) -> _Unavailable | None:
     document = msgspec.json.decode(raw)
+    if replaced := standin.replaced_service(document):
+        return _Unavailable(document["metadata"]["resourceVersion"], replaced.namespace)
     namespace = (document.get("spec", {}).get("service") or {}).get("namespace")
-    conditions = document.get("status", {}).get("conditions") or ()
-    if not namespace or any(c["type"] == "Available" and c["status"] == "True" for c in conditions):
+    if not namespace or is_available(document):
         return None
     return _Unavailable(document["metadata"]["resourceVersion"], namespace)
 
