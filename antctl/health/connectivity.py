@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 
 from antctl.api.lookup import AGENT_INFOS
+from antctl.errors import Forbidden
 from antctl.health import components
-from antctl.health.components import Component
+from antctl.health.components import Component, Problem
 from antctl.health.conditions import conditions_of, silence
 from antctl.kube.client import Kube, abbreviate, name_of
-from apis.antrea.connectivity import State, current_report
+from apis.antrea.connectivity import Report, State, current_report, differing_keys
 from apis.antrea.health import CONNECTIVITY
+from client.resources import EGRESSES
+
+RESTART_AGENTS = "kubectl -n kube-system delete pods -l component=antrea-agent"
 
 
 def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
@@ -25,6 +29,8 @@ def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
         for info in kube.items(AGENT_INFOS)
         if name_of(info) in nodes and not silence(conditions_of(info)) and (report := current_report(info))
     }
+    if split := _split({node: report for node, report in reports.items() if node not in unmoved}):
+        return split  # the agents' own findings would blame a firewall
     if reports and not any(report.ip_versions for report in reports.values()):
         return replace(component, summary="not probed in networkPolicyOnly mode", complete=False)
     paths = [path for report in reports.values() for path in report.paths if path.node in nodes]
@@ -42,4 +48,32 @@ def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
         if path.node in nodes and path.state is State.UNKNOWN
     }:
         summary += f"; no result from {abbreviate(sorted(unknown), 2)}"
-    return replace(component, summary=summary, complete=not missing and passing == len(paths))
+    complete = not missing and passing == len(paths)
+    if _egress_has_own_tunnel(kube, reports.values()):
+        summary, complete = f"{summary}; the tunnel for Egress is not probed", False
+    return replace(component, summary=summary, complete=complete)
+
+
+def _split(reports: Mapping[str, Report]) -> Component | None:
+    """Name the settings in which Nodes differ, if there are any."""
+    keys, problems = differing_keys(report.modes for report in reports.values()), []
+    for key in keys:
+        nodes: dict[str, list[str]] = {}
+        for node, report in sorted(reports.items()):
+            if key in report.modes:
+                nodes.setdefault(report.modes[key], []).append(node)
+        values = "; ".join(f"{value} on {abbreviate(names, 3)}" for value, names in nodes.items())
+        reason = f"it is {values}. Pods on Nodes with different values cannot reach each other."
+        remedy = f"If the restarted agents are ready, restart all at once: {RESTART_AGENTS}"
+        problems.append(Problem(key, reason, remedy))
+    return Component(f"Nodes differ in {' and '.join(keys)}", problems) if keys else None
+
+
+def _egress_has_own_tunnel(kube: Kube, reports: Iterable[Report]) -> bool:
+    """Return whether Egresses may use a tunnel between Nodes whose Pod traffic and probes are routed."""
+    if not any(report.modes.get("trafficEncapMode") in ("noEncap", "hybrid") for report in reports):
+        return False
+    try:
+        return bool(kube.items(EGRESSES.path(), limit="1"))
+    except Forbidden:
+        return True

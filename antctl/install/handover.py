@@ -10,6 +10,7 @@ from antctl.errors import CommandError
 from antctl.kube.client import CORE, OVS, Kube, Object, Progress, abbreviate, name_of, poll
 from antctl.kube.pods import container_statuses
 
+AGENT_PODS = "app=antrea,component=antrea-agent"
 OVS_PODS = "app=antrea,component=antrea-ovs"
 
 
@@ -22,23 +23,24 @@ def begin(kube: Kube) -> None:
     kube.delete(OVS, propagationPolicy="Orphan" if remaining(kube) else "Background")
 
 
+def stop_replaced(kube: Kube, progress: Progress) -> bool:
+    """Delete the Pods whose replacement runs, and return whether none remains."""
+    replaced = {
+        pod["spec"]["nodeName"]
+        for pod in kube.items(f"{CORE}/pods", labelSelector=AGENT_PODS)
+        for container in container_statuses(pod)
+        if container["name"] == "antrea-ovs" and "running" in container.get("state", {})
+    }
+    for pod in remaining(kube):
+        if (node := pod["spec"].get("nodeName")) is None or node in replaced:
+            progress(f"Stopping {name_of(pod)} on {node or 'no Node'}")
+            kube.delete(f"{CORE}/pods/{name_of(pod)}")
+    return not remaining(kube)
+
+
 def finish(kube: Kube, timeout: float, progress: Progress) -> None:
     """Delete each remaining Pod once its replacement runs. An interrupted call can be repeated."""
-
-    def stop_replaced() -> bool:
-        replaced = {
-            pod["spec"]["nodeName"]
-            for pod in kube.items(f"{CORE}/pods", labelSelector="app=antrea,component=antrea-agent")
-            for container in container_statuses(pod)
-            if container["name"] == "antrea-ovs" and "running" in container.get("state", {})
-        }
-        for pod in remaining(kube):
-            if (node := pod["spec"].get("nodeName")) is None or node in replaced:
-                progress(f"Stopping {name_of(pod)} on {node or 'no Node'}")
-                kube.delete(f"{CORE}/pods/{name_of(pod)}")
-        return not remaining(kube)
-
-    if remaining(kube) and not poll(stop_replaced, timeout):
+    if remaining(kube) and not poll(lambda: stop_replaced(kube, progress), timeout):
         nodes = [pod["spec"].get("nodeName", "") for pod in remaining(kube)]
         raise CommandError(
             f"the agents on {abbreviate(nodes)} have not been replaced after {timeout:g} s, so their "

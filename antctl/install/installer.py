@@ -17,6 +17,7 @@ from antctl.install import (
     existing,
     handover,
     leftovers,
+    modechange,
     plan,
     platforms,
     preflight,
@@ -100,10 +101,13 @@ def install(session: Session, options: Options, progress: Progress) -> str:
     progress(
         f"{'Upgrading to' if AGENT in current else 'Installing'} {image}: applying {len(objects)} objects"
     )
+    change = modechange.find(kube, settings, current)
     try:
         plan.apply(kube, objects, current)
         if options.no_wait:
             return "Applied, but not checked. To follow the rollout, run: antctl status --wait 10m\n"
+        if change:
+            modechange.finish(kube, change, options.wait, progress)
         if not settings.userspace:
             handover.finish(kube, options.wait, progress)
         return _verify(kube, image, settings, options, progress)
@@ -135,6 +139,8 @@ def prepare(
         hosts.platform = platforms.detect(kube.get("/version")["gitVersion"], kube.linux_nodes())
     joins_cloud = AGENT not in current and not replacing and platforms.has_cloud_network(kube, hosts.platform)
     settings = _settings(options, current, progress, hosts.platform if joins_cloud else "")
+    if not replacing and (change := modechange.find(kube, settings, current)):
+        progress(change.warning(waits=not (options.no_wait or options.dry_run)))
     if not options.dry_run:
         leftovers.delete(kube, progress)
     _check_and_choose(kube, image, settings, hosts, current, options, progress, replacing)

@@ -9,6 +9,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from agent import config as agent_config
+from agent.config.modes import modes
 from antctl.errors import CommandError
 from antctl.kube import manifests
 from antctl.kube.client import CONFIG, Object
@@ -169,6 +170,10 @@ class Settings:
         """Return the daemons' warnings about keys and values that they ignore."""
         agent, controller = self._parsed()
         return [*agent.notes, *controller.notes]
+
+    def modes(self) -> dict[str, str]:
+        """Return the settings in which all Nodes must agree."""
+        return modes(self._parsed()[0])
 
     def _parsed(self) -> tuple[agent_config.Settings, controller_config.Settings]:
         files, agent, controller = self.data(), FILES["agent"], FILES["controller"]

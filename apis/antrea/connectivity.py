@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -34,6 +34,17 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     agent_version: str  # after a rollback, the annotation stays but is no longer updated
     ip_versions: tuple[int, ...] = ()  # in which the Node answers probes; none in networkPolicyOnly mode
     paths: tuple[NodePath, ...] = ()
+    modes: dict[str, str] = {}  # the settings in which Nodes must agree, by key
+
+
+def differing_keys(modes: Iterable[Mapping[str, str]]) -> list[str]:
+    """Return the keys that have more than one value. A key that a Node does not use has none there."""
+    values: dict[str, set[str]] = {}
+    for each in modes:
+        for key, value in each.items():
+            values.setdefault(key, set()).add(value)
+    keys = [key for key, found in values.items() if len(found) > 1]
+    return [key for key in keys if key != "tunnelPort" or "tunnelType" not in keys]  # each type has its port
 
 
 def current_report(info: Mapping[str, Any]) -> Report | None:

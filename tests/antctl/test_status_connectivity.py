@@ -8,6 +8,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from agent.config import parse
+from agent.config.modes import modes
 from antctl.health import connectivity
 from antctl.health.components import Component
 from apis.antrea.connectivity import ANNOTATION, NodePath, Report, State
@@ -17,7 +19,7 @@ def report(peer: str, state: State = State.REACHABLE, version: str = "v1") -> Re
     return Report(version, (4,), (NodePath(peer, 4, state),))
 
 
-def status(*reports: object, age: int = 0) -> Component:
+def status(*reports: object, age: int = 0, egresses: int = 0) -> Component:
     heard = (datetime.now(UTC) - timedelta(minutes=age)).isoformat()
     infos = [
         {
@@ -27,7 +29,15 @@ def status(*reports: object, age: int = 0) -> Component:
         }
         for n, each in enumerate(reports, 1)
     ]
-    return connectivity.check(SimpleNamespace(items=lambda _: infos, linux_nodes=lambda: infos))
+
+    def items(path: str, **_: str) -> list[object]:
+        return [{}] * egresses if path.endswith("/egresses") else infos
+
+    return connectivity.check(SimpleNamespace(items=items, linux_nodes=lambda: infos))
+
+
+def configured(peer: str, config: str) -> Report:
+    return msgspec.structs.replace(report(peer), modes=modes(parse(config, "agent.conf")))
 
 
 @pytest.mark.parametrize(
@@ -60,3 +70,36 @@ def test_a_path_without_a_result_is_named() -> None:
     first = Report("v1", (4,), (*report("n2").paths, *report("n3").paths))
     component = status(first, both, report("n1"))
     assert (component.state, component.summary.endswith("no result from n2 to n3")) == ("Unknown", True)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("", "trafficEncapMode: noencap", "trafficEncapMode: it is encap on n1; noEncap on n2."),
+        ("", "trafficEncryptionMode: wireguard", "trafficEncryptionMode: it is none on n1; wireGuard on n2."),
+        ("", "tunnelType: vxlan", "tunnelType: it is geneve on n1; vxlan on n2."),
+        ("", "tunnelPort: 7000", "tunnelPort: it is 6081 on n1; 7000 on n2."),
+        ("", "tunnelPort: 6081", None),
+        ("", "wireGuard: {port: 7000}", None),
+        ("enableIPSecTunnel: true", "trafficEncryptionMode: IPsec", None),
+    ],
+)
+def test_status_names_the_setting_that_splits_the_cluster(first, second, expected) -> None:
+    problems = status(configured("n2", first), configured("n1", second)).problems
+    found = [f"{each.subject}: {each.reason.partition(' Pods')[0]}" for each in problems]
+    assert found == ([expected] if expected else [])
+
+
+def test_an_agent_that_reports_no_modes_is_not_a_split() -> None:
+    assert status(report("n2"), configured("n1", "tunnelType: vxlan")).state == "OK"
+
+
+@pytest.mark.parametrize(
+    ("mode", "egresses", "state"),
+    [("noEncap", 1, "Unknown"), ("hybrid", 1, "Unknown"), ("noEncap", 0, "OK"), ("encap", 1, "OK")],
+)
+def test_a_tunnel_that_only_egress_uses_is_reported_as_not_probed(mode, egresses, state) -> None:
+    reports = (configured(peer, f"trafficEncapMode: {mode}") for peer in ("n2", "n1"))
+    component = status(*reports, egresses=egresses)
+    assert component.state == state
+    assert component.summary.endswith("the tunnel for Egress is not probed") == (state == "Unknown")

@@ -9,7 +9,7 @@ import asyncio
 import json
 import re
 import socket
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any
 
 import pytest
@@ -29,6 +29,7 @@ from tests.e2e.test_faults import policy
 from tests.e2e.test_policy_sets import BASE
 from tests.e2e.test_restarts import kill_and_wait, list_messages, settled_mods
 from tests.e2e.underlay import Wiretap
+from tests.support.connectivity import status
 from tests.support.lab import running_lab
 from tests.support.pathmtu import narrowed, wait_for_status
 from tests.support.patience import stretched
@@ -82,10 +83,10 @@ def configure(lab: Lab, mode: str, no_snat: bool = False, egress: bool = True) -
         )
 
 
-def start_agents(lab: Lab, **wanted: Any) -> None:
+def start_agents(lab: Lab, nodes: Iterable[str] = NODES, **wanted: Any) -> None:
     """Those that are configured otherwise are started again; what is not said has its default."""
     defaults = {"noSNAT": False, "transportInterface": "", "defaultMTU": 0}
-    for node in NODES:
+    for node in nodes:
         path = lab.directory.node(node).agent_config
         before = defaults | yaml.safe_load(path.read_text())
         after = before | defaults | wanted
@@ -253,6 +254,16 @@ async def test_a_change_of_mode_leaves_nothing_behind(arena: Arena) -> None:
         elif mode == "noEncap":
             await settled_mods(lab, "node-1")
             before[mode] = flows(lab, "node-1")
+
+
+def test_status_names_the_mode_until_the_last_agent_has_restarted(lab: Lab) -> None:
+    configure(lab, "noEncap")
+    start_agents(lab, ["node-1"], trafficEncapMode="encap")
+    cause = "it is encap on node-1; noEncap on node-2"
+    wait_until(lambda: [each.startswith(cause) for each in status(lab)[1]], equals=[True])
+    assert status(lab)[0] == "Nodes differ in trafficEncapMode"
+    configure(lab, "noEncap")
+    wait_until(lambda: "Nodes probed" in status(lab)[0])
 
 
 def test_egress_in_no_encap_serves_old_and_new_pods_and_moves(lab: Lab) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from antctl.health.connectivity import RESTART_AGENTS
 from tests.deploy import helm
 from tests.deploy.helm import UPGRADE
 from tests.docs.pages import code
@@ -45,11 +46,12 @@ def test_a_cluster_moves_to_helm_and_keeps_what_was_edited(cluster: Cluster, tmp
     assert "no effect in antrea-py:\n  whereabouts.enable" in printed
     assert "antrea-agent.conf: trafficEncryptionMode" in printed
     assert "create secret generic antrea-ipsec" in printed
+    assert RESTART_AGENTS not in printed
     assert settings() == ipsec | gates
     assert "antrea-ipsec" in get(*containers)
 
     edit(yaml.safe_dump(ipsec | {"featureGates": {"Egress": False}, "antreaProxy": {"proxyAll": True}}))
-    follow(UPGRADE, tunnelType="vxlan", antreaProxy={"serviceProxyName": "own"})
+    assert RESTART_AGENTS in follow(UPGRADE, tunnelType="vxlan", antreaProxy={"serviceProxyName": "own"})
     assert settings() == {
         "trafficEncryptionMode": "ipsec",
         "tunnelType": "vxlan",

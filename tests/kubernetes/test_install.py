@@ -7,9 +7,11 @@ import json
 import os
 import subprocess
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 import yaml
 
@@ -32,7 +34,10 @@ from antctl.kube.client import (
 )
 from antctl.kube.pods import RUN_LABEL
 from antctl.main import run
+from apis.antrea.connectivity import ANNOTATION as CONNECTIVITY
+from apis.antrea.connectivity import Report
 from apis.antrea.tiers import BUILT_IN
+from client.resources import AGENT_INFOS
 from runtime.version import VERSION
 from tests.deploy import helm
 from tests.deploy.test_helm import essence, rendered
@@ -279,6 +284,59 @@ def test_upgrade_checks_versions_and_module_and_hands_over_ovs_by_node(
     handover.finish(kube, 0, print)
     assert handover.remaining(kube) == []
     assert Hosts.read({AGENT: kube.get(AGENT)}).bin_dirs == ["/a", "/b"]
+
+
+def test_change_of_encryption_warns_and_restarts_all_agents_once_one_is_ready(
+    antctl: Antctl, kube: Kube
+) -> None:
+    """There is no kubelet, so the test provides the Pods and the agents' reports."""
+
+    def start_agent(node: str) -> None:
+        metadata = kube.get(AGENT)["spec"]["template"]["metadata"] | {"name": f"agent-{node}"}
+        spec = {"nodeName": node, "serviceAccountName": "antrea-agent"}
+        spec["containers"] = [{"name": "antrea-agent", "image": "one:1"}]
+        kube.create(f"{CORE}/pods", {"metadata": metadata, "spec": spec})
+        report = Report(VERSION, modes=Settings(kube.get(CONFIG)["data"]).modes())
+        annotations = {CONNECTIVITY: msgspec.json.encode(report).decode()}
+        heartbeat = {"type": "AgentHealthy", "status": "True", "lastHeartbeatTime": now}
+        info = {"metadata": {"name": node, "annotations": annotations}, "agentConditions": [heartbeat]}
+        kube.delete(AGENT_INFOS.path(node))
+        kind = {"apiVersion": AGENT_INFOS.api_version, "kind": "AntreaAgentInfo"}
+        kube.create(AGENT_INFOS.path(), kind | info | {"version": VERSION})
+
+    def mark_ready(node: str) -> None:
+        status = {"conditions": [{"type": "Ready", "status": "True"}]}
+        kube.patch(f"{CORE}/pods/agent-{node}/status", {"status": status})
+
+    def running() -> list[str]:
+        pods = kube.items(f"{CORE}/pods")
+        return [pod["spec"]["nodeName"] for pod in pods if "deletionTimestamp" not in pod["metadata"]]
+
+    now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    antctl(f"{INSTALL} --image one:1")
+    for node in "abc":
+        kube.create("/api/v1/nodes", {"metadata": {"name": node}})
+        start_agent(node)
+        mark_ready(node)
+    install, warning = "install --skip-node-checks --wait 0", "Warning: changing trafficEncryptionMode"
+    assert "Warning: changing" not in antctl(f"{install} --set auditLogging.maxSize=100", fails=True)
+
+    printed = antctl(f"{install} --set trafficEncryptionMode=wireGuard", fails=True)
+    assert printed.index(warning) < printed.index("Upgrading to")
+    assert "so the others were not restarted" in printed
+    kube.delete(f"{CORE}/pods/agent-a", gracePeriodSeconds="0")
+    start_agent("a")
+    assert "so the others were not restarted" in antctl(install, fails=True)
+    assert running() == ["a", "b", "c"]
+    assert "it is wireGuard on a; none on b" in antctl("status", fails=True)
+
+    mark_ready("a")
+    kube.patch(AGENT, {"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": None}}})
+    assert "restart all at once: kubectl" in antctl(install, fails=True)
+    assert running() == ["a", "b", "c"]
+    kube.patch(AGENT, {"spec": {"updateStrategy": {"type": "RollingUpdate"}}})
+    assert "Restarting the other 2" in antctl(install, fails=True)
+    assert running() == ["a"]
 
 
 @pytest.mark.parametrize("values", sorted(helm.CHARTS.glob("antrea/platforms/*")), ids=lambda path: path.stem)

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
+from agent.config.modes import modes
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.probing.peers import peer_addresses, sample
@@ -43,6 +44,7 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
         super().__init__(agent)
         programmer = agent.switch.programmer
         self._enabled = not agent.node.traffic_mode.chained
+        self._modes = modes(agent.settings)
         self._prober = Prober(programmer)
         self._responders = Responders(agent.kube)
         self._sample: list[Target] = []
@@ -103,10 +105,10 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
 
     def connectivity_report(self) -> Report:
         if not self._enabled:
-            return Report(version.FULL)
+            return Report(version.FULL, modes=self._modes)
         versions = tuple(ip.version for ip in self.agent.node.gateway_ips)
         paths = (NodePath(each.node, each.gateway.version, self._prober.state(each)) for each in self._sample)
-        return Report(version.FULL, versions, tuple(paths))
+        return Report(version.FULL, versions, tuple(paths), self._modes)
 
     def collect(self) -> Iterable[Metric]:
         paths = sorted(self.connectivity_report().paths, key=lambda path: list(State).index(path.state))

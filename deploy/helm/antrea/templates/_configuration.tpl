@@ -83,3 +83,20 @@
     {{- fail "multicluster.trafficEncryptionMode=wireGuard needs ovs.datapathType=system" }}
   {{- end }}
 {{- end }}
+
+{{- /* The settings of an antrea-agent.conf in which Nodes must agree, as in agent/config/modes.py. */}}
+{{- define "antrea.modes" }}
+  {{- $mode := .trafficEncapMode | default "encap" | toString | lower }}
+  {{- $encryption := empty .enableIPSecTunnel | ternary (.trafficEncryptionMode | default "none" | toString | lower) "ipsec" }}
+  {{- $values := list $mode $encryption }}
+  {{- if has $mode (list "encap" "hybrid") }}
+    {{- $values = concat $values (list (.tunnelType | default "geneve") (int .tunnelPort)) }}
+  {{- end }}
+  {{- if eq $encryption "wireguard" }}
+    {{- $values = append $values ((.wireGuard | default dict).port | default 51820 | int) }}
+  {{- else if eq $encryption "ipsec" }}
+    {{- $ipsec := .ipsec | default dict }}
+    {{- $values = concat $values (list ($ipsec.authenticationMode | default "psk") (empty $ipsec.udpEncapsulation)) }}
+  {{- end }}
+  {{- toJson $values | lower }}
+{{- end }}
