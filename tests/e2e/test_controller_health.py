@@ -156,7 +156,7 @@ async def test_agent_stays_while_all_replicas_are_cut_off_and_moves_to_one_that_
         assert (readiness(lab, used), listens_to(lab, NODE)) == ("ok", {other})
 
 
-async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the_same_stream(
+async def test_agent_notices_that_its_only_controller_hangs_and_watches_nodes_itself(
     tmp_path: Path,
 ) -> None:
     (config := tmp_path / "agent.conf").write_text("controllerHeartbeatTimeout: 500ms")
@@ -168,7 +168,8 @@ async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the
                 return next(each["status"] for each in conditions if each["type"] == "ControllerConnectionUp")
 
             await eventually(connection_up, equals="True", ignoring=(*API_ERRORS, KeyError))
-            streams = await eventually(lambda: len(found := connections(lab)) >= 2 and found)
+            await eventually(lambda: len(connections(lab)) >= 2)
+            start = len(agent_log(lab))
             lab.kill("antrea-controller", "SIGSTOP")
             try:
                 code, text = status(lab)
@@ -177,6 +178,7 @@ async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the
                 assert "does not respond" in text or "failing or missing response" in text, text
                 await eventually(connection_up, equals="False")
                 assert "check the Pods of antrea-controller" in " ".join(status(lab)[1].split())
+                await eventually(lambda: "Watching Nodes at the Kubernetes API" in agent_log(lab)[start:])
                 await apply_all(client, [pods.pod("default/free", {}, node=NODE)])
                 await lab.wait_pods_ready(client, ["default/free"], stretched(60))
                 with FlowMonitor(lab.directory.node(NODE).ovs) as monitor:
@@ -187,7 +189,7 @@ async def test_agent_notices_that_its_only_controller_hangs_and_continues_on_the
             finally:
                 lab.kill("antrea-controller", "SIGCONT")
             assert "the controller has been silent" in agent_log(lab)
-            assert len(streams & connections(lab)) >= 2, "the watch and its WebSocket have stayed open"
+            await eventually(lambda: "The controller sends Nodes" in agent_log(lab)[start:])
             await apply_all(client, [pods.pod("default/later", {}, node=NODE)])
             await lab.wait_pods_ready(client, ["default/later"], stretched(60))
 
