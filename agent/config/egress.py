@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_network
+from ipaddress import IPv6Network, ip_network
 
 from msgspec import field
 
@@ -13,6 +13,12 @@ from runtime.config import Defaulted, check
 from runtime.features import FeatureGates
 
 MOST_IPS = 255  # the number of Egress marks
+
+
+def _unmapped(cidr: IPNetwork) -> IPNetwork:
+    """Return the IPv4 CIDR that an IPv4-mapped one stands for, and any other unchanged."""
+    mapped = cidr.network_address.ipv4_mapped if isinstance(cidr, IPv6Network) else None
+    return cidr if mapped is None else ip_network((mapped, cidr.prefixlen - 96))
 
 
 class Egress(FeatureSection):
@@ -31,7 +37,7 @@ class Egress(FeatureSection):
     @property
     def exceptions(self) -> list[IPNetwork]:
         """The destinations that are exempt from Egresses, and so see the Node's address."""
-        return [ip_network(text, strict=False) for text in self.except_cidrs]
+        return [_unmapped(ip_network(text, strict=False)) for text in self.except_cidrs]
 
     @property
     def most_ips(self) -> int:

@@ -112,6 +112,8 @@ def test_egress(tmp_path: Path) -> None:
     settings = load(tmp_path, "egress: {exceptCIDRs: [10.1.2.3/8, 'fd00::/8'], maxEgressIPsPerNode: 3}")
     assert [str(network) for network in settings.config.egress.exceptions] == ["10.0.0.0/8", "fd00::/8"]
     assert settings.config.egress.most_ips == 3
+    mapped = load(tmp_path, "egress: {exceptCIDRs: ['::ffff:10.0.0.0/104']}").config.egress.exceptions
+    assert list(map(str, mapped)) == ["10.0.0.0/8"]
     assert load(tmp_path, "egress: {maxEgressIPsPerNode: 0}").config.egress.most_ips == 255
 
 

@@ -47,6 +47,7 @@ CASES = {
     "Egress": (USUAL, [egress()], FAR, [EGRESS]),
     "two Egresses": (USUAL, [egress(), egress("192.0.2.8")], FAR, [EGRESS]),
     "exceptCIDRs": ({**USUAL, "exceptCIDRs": ["192.0.2.0/24"]}, [egress()], NEAR, [NODE]),
+    "IPv4-mapped": (USUAL, [egress("::ffff:c000:209")], FAR, [EGRESS]),
     "other family": (USUAL, [egress("fd00::9")], NEAR, [NODE]),
     "empty pool": (USUAL, [egress("")], NEAR, [NODE]),
     "on no node": (USUAL, [egress(assigned=False)], NEAR, [EGRESS]),

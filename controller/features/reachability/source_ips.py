@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from apis.addresses import parse_ip
 from apis.antrea.egresses import Egress, EgressStatus
 from apis.antrea.sourcenat import ANNOTATION, SourceNAT
 from apis.egress_routes import lookup, routing_table
@@ -110,7 +111,7 @@ def _usable_addresses(egress: Egress, version: int) -> dict[IPAddress, str]:
     """Return the Node of each address that agents may use. They use a static one even if it has no Node."""
     status, found = egress.status or EgressStatus(), {}
     for address in granted_addresses(egress):
-        ip, node = ip_address(address.ip), status.assignment(address.ip).egress_node
+        ip, node = parse_ip(address.ip), status.assignment(address.ip).egress_node
         if ip.version == version and (node or not address.pool):
             found[ip] = node
     return found
