@@ -256,6 +256,9 @@ class NodePolicies:
         present, self._present = self._present, None
         if not wanted.chains:
             if present != wanted and await self._table.exists():
+                # The file goes first, because the next agent takes a file without a table for a gap.
+                if self.saved is not None:
+                    await self.saved.discard()
                 await self._table.remove()
         elif present is None or not wanted.is_like(present) or not await self._patch(present, wanted):
             await self._count(present)

@@ -161,6 +161,19 @@ async def test_a_starting_agent_restores_the_saved_rules_after_each_flush(node, 
         await supervisor.close()
 
 
+async def test_a_restart_just_after_the_last_policy_is_deleted_is_no_gap(node):
+    async with node.agent() as policies:
+        await enforce_once(policies, REJECT_80)
+        await eventually(node.file.exists)
+        policies.saved.loop.debounce = 3600
+        policies.delete(REJECT_80.id)
+        await policies.commit()
+    saved, supervisor = node.saved(), Supervisor()
+    await saved.guard(supervisor, has_booted=False)
+    await supervisor.close()
+    assert (node.closed_ports(), saved.gaps.incident.findings()) == ([], [])
+
+
 async def test_a_restarted_agent_keeps_rules_that_are_newer_than_the_saved_ones(node):
     await node.save_and_reboot(REJECT_80)
     pods, saved, supervisor = Datapath(), node.saved(), Supervisor()

@@ -207,7 +207,7 @@ async def test_a_controller_without_policies_removes_the_saved_rules_at_once(nod
         await eventually(node.closed_ports, equals=[80])
         realized.set()
         await eventually(node.file.exists, equals=False, timeout=30)  # sooner than the periodic resync
-        assert node.closed_ports() == []
+        await eventually(node.closed_ports, equals=[], timeout=30)
 
 
 @pytest.mark.lab
