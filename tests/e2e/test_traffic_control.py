@@ -9,7 +9,7 @@ import shutil
 import socket
 from collections import Counter
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -256,29 +256,57 @@ async def test_egress_rules_apply_to_redirected_fragments(bed: Bed) -> None:
     assert b"y" * 4000 not in datagrams
 
 
-async def test_a_redirect_passes_icmp_errors_about_service_connections(bed: Bed) -> None:
+@asynccontextmanager
+async def udp_connections(
+    bed: Bed, source: str = "a"
+) -> AsyncIterator[list[tuple[socket.socket, socket.socket]]]:
+    """Yield both ends of a Service connection to x/c in each IP family."""
+    async with udp_service(bed) as frontends:
+        with ExitStack() as stack:
+            ends = []
+            for family, frontend in enumerate(frontends):
+                echo = bed.udp("c", 5353, family)
+                with receiving(echo, echo.sendto):
+                    await eventually(
+                        partial(echoed, bed, b"ready", frontend), "the Service echoes a datagram"
+                    )
+                asking = stack.enter_context(bed.udp(source, family=family))
+                server = stack.enter_context(bed.udp("c", 5353, family))
+                asking.connect(frontend)
+                asking.send(b"request")
+                server.connect(server.recvfrom(100)[1])
+                ends.append((asking, server))
+            yield ends
+
+
+def assert_refused_after_close(closed: socket.socket, sender: socket.socket) -> None:
+    closed.close()
+    sender.send(b"to a closed port")
+    with pytest.raises(ConnectionRefusedError):
+        sender.recv(100)
+
+
+@pytest.mark.parametrize("source", ["a", "c"], ids=["DNAT", "DNAT and SNAT"])
+async def test_the_icmp_errors_of_a_services_client_reach_the_endpoint(bed: Bed, source: str) -> None:
+    async with udp_connections(bed, source) as ends:
+        for asking, server in ends:
+            assert_refused_after_close(asking, server)
+
+
+async def test_a_redirect_passes_the_icmp_errors_of_an_endpoint(bed: Bed) -> None:
     await bed.apply("ac", OUT, BACK)
     await bed.realized(2)
-    async with udp_service(bed) as frontends:
-        for family, frontend in enumerate(frontends):
-            server = bed.udp("c", 5353, family)
-            with receiving(server, server.sendto):
-                await eventually(partial(echoed, bed, b"ready", frontend), "the Service echoes a datagram")
-            with bed.udp("a", family=family) as client_socket:
-                client_socket.connect(frontend)
-                with bed.udp("c", 5353, family) as server:
-                    client_socket.send(b"request")
-                    server.connect(server.recvfrom(100)[1])
-                    port = client_socket.getsockname()[1]
-                    client_socket.close()
-                    server.send(b"to a closed client")
-                    with pytest.raises(ConnectionRefusedError):
-                        server.recv(100)
-            with bed.udp("a", port, family) as client_socket:
-                client_socket.connect(frontend)
-                client_socket.send(b"to a closed server")
-                with pytest.raises(ConnectionRefusedError):
-                    client_socket.recv(100)
+    async with udp_connections(bed) as ends:
+        for asking, server in ends:
+            assert_refused_after_close(server, asking)
+
+
+async def test_a_redirect_passes_the_icmp_errors_of_a_services_client(bed: Bed) -> None:
+    await bed.apply("ac", OUT, BACK)
+    await bed.realized(2)
+    async with udp_connections(bed) as ends:
+        for asking, server in ends:
+            assert_refused_after_close(asking, server)
 
 
 @pytest.mark.packets("TrafficControl", "L7NetworkPolicy")

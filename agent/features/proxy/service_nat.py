@@ -66,6 +66,8 @@ class ServiceNAT:
         yield from self._no_endpoint_flows()
         for version in self._families:
             yield from self._source(version)
+            if not self._node.userspace_datapath:
+                yield from self._client_errors(version)
         yield from self._hairpin()
         if self._node.dsr:
             yield from self._direct_return()
@@ -91,6 +93,17 @@ class ServiceNAT:
         unanswered = (m.ip(version), m.ct_state("+new+trk"), r.SERVICE_MARK.match(1))
         do = (r.REWRITE_MAC.load(1), _RECALL_SERVICE)
         return self._build.flow(t.CONNTRACK_STATE, LOW, *unanswered, do=do, goto=Stage.EGRESS_SECURITY)
+
+    def _client_errors(self, version: int) -> Iterator[Flow]:
+        """Yield the flows for a client's ICMP errors, which the kernel translates only in a commit."""
+        flow, error = self._build.flow, (m.icmp(version=version), m.ct_state("-new+rel-rpl+trk"))
+        policies = self._number(self._build.layout.first(Stage.EGRESS_SECURITY))
+        dnat = a.ct(r.ZONE[version], table=policies, commit=True, nat=a.nat())
+        yield flow(
+            t.CONNTRACK_STATE, LOW + 1, *error, r.SERVICE_MARK.match(1), do=(r.REWRITE_MAC.load(1), dnat)
+        )
+        snat = a.ct(r.SNAT_ZONE[version], table=self._number(t.L2_FORWARDING_CALC), commit=True, nat=a.nat())
+        yield flow(t.SNAT, NORMAL + 1, *error, r.SNAT_MARK.match(1), do=(snat,))
 
     def _no_endpoint_flows(self) -> Iterator[Flow]:
         flow = self._build.flow

@@ -145,6 +145,11 @@ class TrafficControlFlows:
                 match = (_from(pod), r.REJECTION.match(0), kind)
                 yield self._flow(t.CONNTRACK_ZONE, NORMAL + 1, *match, do=(look_up,))
                 yield self._flow(t.EGRESS_METRIC, _EXEMPT + 1, *match, do=(send,))
+                if not self._userspace:  # skip the proxy's flow that translates a client's errors
+                    related = m.ct_state("-new+rel+trk")
+                    yield self._flow(
+                        t.CONNTRACK_STATE, LOW + 3, *match, related, goto=t.Stage.EGRESS_SECURITY
+                    )
 
     def _returned(
         self, port: int, token: str, forward: tuple[bytes, ...], backward: tuple[bytes, ...]

@@ -243,6 +243,9 @@ CARRIERS = "dl_dst=0a:65:67:72:73:00/ff:ff:ff:ff:ff:00 "
 # Upstream has no flows for unconfirmed conntrack entries (``agent.datapath.pipeline.unconfirmed``).
 UNCONFIRMED = re.compile(r"ct_mark=0/0x[12]?f,")
 
+# Upstream does not translate a client's ICMP errors (``ServiceNAT``).
+CLIENT_ERRORS = "ct_state=-new+rel-rpl+trk"
+
 # Upstream does not translate colliding source ports (``Builder.commit``).
 PORT_TRANSLATION = ",nat(src)"
 
@@ -305,7 +308,9 @@ def ours(name: str, which: str, features: dict[str, bool]) -> set[str]:
     ports = {pod.ofport: pod.name for pod in pods} | {32769: "antrea-gw0", 32768: "antrea-tun0"}
     found = [desired.flow(key) for key in list(desired.keys())]
     lines = {flow.format(layout.names, ports) for flow in found if flow is not None}
-    lines = {without_reason(line) for line in lines if not ONLY_COUNTING.search(line)}
+    lines = {
+        without_reason(line) for line in lines if not ONLY_COUNTING.search(line) and CLIENT_ERRORS not in line
+    }
     return {CARRIED.sub("", line) for line in lines if CARRIERS not in line and not UNCONFIRMED.search(line)}
 
 
