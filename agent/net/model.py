@@ -174,6 +174,7 @@ class NodeConfig:
     egress_problem: str = ""  # why this host cannot run Egress, although the settings enable it
     acceleration: Acceleration = Acceleration.NONE  # what the userspace datapath really runs with
     acceleration_problem: str = ""  # why that is not the configured mode
+    userspace_port_translation: bool = False  # that datapath can change a source port that collides
     egress_unsupported: bool = False  # the gate Egress is on in bridging or chained mode
 
     @property

@@ -15,6 +15,7 @@ import msgspec
 from agent.core.nodes.acceleration import AccelerationSwitch
 from agent.core.nodes.egresstunnel import NoEgressTunnel, check_mtu, check_underlay
 from agent.core.nodes.objects import NodeFacts
+from agent.core.nodes.ovs_abilities import query_port_translation
 from agent.core.nodes.podmtu import limit_pods, update_pod_mtu
 from agent.datapath.ovs.bridge import OVSBridge, PortError
 from agent.datapath.ovs.ports import UPLINK_OFPORT
@@ -133,6 +134,9 @@ async def prepare_node(
     for problem in (await asyncio.to_thread(write_settings, settings_wanted)).values():
         logger.warning("%s", problem)
     meters = bridge.userspace or has_meters(os.uname().release)
+    translation = (
+        bridge.userspace and settings.proxy and await query_port_translation(bridge.database.run_dir)
+    )
     return NodeConfig(
         name=node.name,
         transport_ips=transport.ips,
@@ -146,6 +150,7 @@ async def prepare_node(
         tunnel_port=settings.tunnel_port,
         tunnel_packets_from_pods=settings.tunnel_packets_from_pods,
         userspace_datapath=bridge.userspace,
+        userspace_port_translation=translation,
         acceleration=acceleration.mode,
         acceleration_problem=acceleration.problem,
         meters=meters,

@@ -65,17 +65,15 @@ class Builder:
         target = b"" if port is None else r.TARGET_PORT.load(port)
         return target + r.DELIVERING.load(1) + a.resubmit(self.layout.number(TRAFFIC_CONTROL))
 
-    def commit(self, version: int, table: Table, execute: bytes) -> bytes:
-        """Return the action that commits a connection, runs ``execute`` on it and continues in ``table``.
+    def commit(self, version: int, table: Table | None, execute: bytes) -> bytes:
+        """Return the action that commits a connection, runs ``execute`` and continues in any ``table``.
 
         A client may use one source port for a Service and for its endpoint. The replies of both connections
-        would look the same, so the kernel refuses the second one unless it may change the port.
-
-        The userspace datapath cannot do that here: with a NAT action, it does not find the entry of a packet
-        that DNAT has already translated.
+        would look the same, so the second one fails unless conntrack may change its port.
         """
         nat = a.nat_on_collision() if Feature.PORT_TRANSLATION in self.layout.features else b""
-        return a.ct(r.ZONE[version], table=self.layout.number(table), commit=True, nat=nat, execute=execute)
+        number = a.NO_TABLE if table is None else self.layout.number(table)
+        return a.ct(r.ZONE[version], table=number, commit=True, nat=nat, execute=execute)
 
     def next(self, table: Table) -> Table:
         """The table that follows. Raises LookupError after the last one."""

@@ -61,7 +61,7 @@ def fragment_flows(build: Builder, metered: bool) -> Iterator[Flow]:
         yield flow(t.CONNTRACK_STATE, LOW, *new, known, do=(RECALL,), goto=Stage.EGRESS_SECURITY)
 
         noted = (a.move(f.UDP_DST, r.ENDPOINT_PORT.field, to=0), r.ENDPOINT_STATE.load(r.SELECTED))
-        commit = a.ct(r.ZONE[version], commit=True, execute=r.PORT_MARK.load(1) + REMEMBER)
+        commit = build.commit(version, None, r.PORT_MARK.load(1) + REMEMBER)
         opening = (m.protocol(f.PROTO_UDP, version), r.OPENING.match(1))
         yield flow(first, priority + 1, *opening, r.SERVICE_MARK.match(0), do=(*noted, commit))
         yield flow(first, priority + 1, *opening, r.SERVICE_MARK.match(1), do=(NO_DROP,))

@@ -256,7 +256,7 @@ class Layout:
             features.add(Feature.TRAFFIC_CONTROL)
         if node.userspace_datapath:
             features.add(Feature.STATELESS_SCTP)
-        elif node.proxy:
+        if node.proxy and (node.userspace_port_translation or not node.userspace_datapath):
             features.add(Feature.PORT_TRANSLATION)
         if node.external:
             features.remove(Feature.POD_CONNECTIVITY)
