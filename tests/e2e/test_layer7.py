@@ -368,7 +368,7 @@ async def test_nothing_passes_if_suricata_cannot_load_the_script(world: World, c
     # These fail in packet threads only: the first in Suricata 7, and the second in Suricata 8.
     script.write_text(f'assert(not SCRuleRev, "out of memory")\nthread_init = error\n{text}')
     try:
-        await enforce(client, policy("ingress", "c", PUBLIC, name="broken"))
+        await enforce(client, policy("ingress", "c", PUBLIC, ports=[{"port": HTTP}]))  # a new tenant
         with pytest.raises(ConnectionRefusedError):
             world.asks("GET /secret")
     finally:
