@@ -510,7 +510,7 @@ async def test_a_namespace_past_its_limit_fails_closed_and_delays_no_other(
     await enforce(client, policy("ingress", "c", PUBLIC))
     try:
         await Applier(client).apply(many)
-        await enforce(client, policy("ingress", "c", PUBLIC, name="later"))
+        await enforce(client, policy("ingress", "c", PUBLIC, ports=[{"port": HTTP}]))  # a new tenant
         await status(client, "many", "Realizing", path=path)
         await Applier(client).apply(extra)
         await status(client, "extra", "Failed", "raise namespaceLimits.layer7Rules", path)
@@ -607,7 +607,7 @@ async def test_a_rule_that_is_refused_by_mishap_is_tried_again(world: World, cli
     directory = world.lab.directory.node("node-1").run / "suricata"
     directory.rename(directory.with_name("elsewhere"))
     directory.mkdir()
-    await enforce(client, policy("ingress", "c", PUBLIC, name="another"))
+    await enforce(client, policy("ingress", "c", PUBLIC, ports=[{"port": HTTP}]))  # a new tenant
     assert world.asks("GET /public/a")
 
 
