@@ -57,7 +57,7 @@ OTHER_KEYS = {
         certificateDir clientConnection correlationTimeout flowStore flowStreamService.requireAuthentication
         listen maxFlows runDir
     """,
-    MULTICLUSTER: "kind leaderElection",
+    MULTICLUSTER: "allowedPeerCIDRs kind leaderElection",
 }
 
 Load = Callable[[str, str], Section]
