@@ -28,7 +28,12 @@ spec:
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           command: [start_nft_owner]
-          # The agent creates this file when the process does not respond.
+          # The agent creates this file when the process does not respond. A new process deletes it.
+          startupProbe:
+            exec: {command: [test, "!", -e, /var/run/antrea/nftables/unresponsive]}
+            timeoutSeconds: 10
+            periodSeconds: 10
+            failureThreshold: 60
           livenessProbe:
             exec: {command: [test, "!", -e, /var/run/antrea/nftables/unresponsive]}
             timeoutSeconds: 10
