@@ -1,6 +1,6 @@
 """Services that the agents balance, without any kube-proxy: real packets from pods, nodes and outside.
 
-One lab for all: two nodes, IPv4 and IPv6, with proxyAll."""
+All tests share a lab with two nodes, IPv4, IPv6, proxyAll and the image's Open vSwitch."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ AFTERWARDS = 2.0  # seconds after a restart in which an agent that found a diffe
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+def lab(image_ovs) -> Iterator[Lab]:
     gates = {"LoadBalancerModeDSR": True, "NodeNetworkPolicy": True}
     with running_lab("svc", nodes=2, family="dual", proxy_all=True, feature_gates=gates) as lab:
         yield lab

@@ -129,6 +129,20 @@ def raise_conntrack_timeouts(
     return _command(run)
 
 
+def vary_conntrack_timeout(
+    datapath_type: str, zones: Sequence[int], key: str
+) -> Callable[[Any], BaseCommand]:
+    """Change one timeout by a second in the zones' existing policies, so that ovs-vswitchd applies them."""
+
+    def run(api: Any, txn: Any) -> None:
+        datapath = next(iter(api.tables["Open_vSwitch"].rows.values())).datapaths.get(datapath_type)
+        rows = (row for zone, row in getattr(datapath, "ct_zones", {}).items() if zone in zones)
+        for policy in {policy for row in rows for policy in row.timeout_policy}:
+            _set(policy, {"timeouts": policy.timeouts | {key: policy.timeouts.get(key, 3600) ^ 1}})
+
+    return _command(run)
+
+
 def ensure_port(
     bridge_name: str,
     name: str,

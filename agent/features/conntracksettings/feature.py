@@ -15,13 +15,14 @@ from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import unixctl
 from agent.features.conntracksettings import sysctls
 from runtime.tasks import Supervisor
-from runtime.workqueue import ReconcileLoop
+from runtime.workqueue import ReconcileLoop, Retry
 
 RESYNC = 60.0  # seconds
 
 _ZONES = (*r.ZONE.values(), *r.SNAT_ZONE.values())
 # The userspace datapath applies tcp_fin_wait while one side has closed, and ignores tcp_close_wait.
 _TIMEOUTS = {"tcp_established": sysctls.ESTABLISHED_TIMEOUT, "tcp_fin_wait": sysctls.CLOSE_WAIT_TIMEOUT}
+_IGNORED = "tcp_close_wait"
 
 
 class ConntrackSettings(Feature):
@@ -59,3 +60,16 @@ class ConntrackSettings(Feature):
             control = switch.programmer.restoration.control()
             if int(await unixctl.call(control, "dpctl/ct-get-maxconns", unixctl.USERSPACE)) < self._size:
                 await unixctl.call(control, "dpctl/ct-set-maxconns", unixctl.USERSPACE, str(self._size))
+            if not await self._timeouts_apply():
+                await switch.database.transact(commands.vary_conntrack_timeout("netdev", _ZONES, _IGNORED))
+                raise Retry(cause="Open vSwitch does not apply the timeout policies of its conntrack zones")
+
+    async def _timeouts_apply(self) -> bool:
+        """Return whether ovs-vswitchd uses the zones' timeout policies.
+
+        From version 3.3 on, it ignores a policy until that changes, also after a restart.
+        """
+        commits = ",".join(f"ct(commit,zone={zone})" for zone in _ZONES)
+        control, bridge = self.agent.switch.programmer.restoration.control(), self.agent.switch.bridge.name
+        trace = await unixctl.call(control, "ofproto/trace-packet-out", bridge, "tcp", commits)
+        return trace.rpartition("Datapath actions:")[2].count("timeout=") == len(_ZONES)
