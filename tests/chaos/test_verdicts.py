@@ -115,7 +115,7 @@ def test_a_nodes_role_in_the_path_limits_the_exceptions(
 
 @pytest.mark.parametrize("symptom", Symptom)
 def test_a_cordon_explains_nothing(symptom: Symptom) -> None:
-    route = Route(frozenset(NODES), ~Needs.NOTHING, frozenset(NODES), "node-2", "node-2")
+    route = Route(frozenset(NODES), ~Needs.NOTHING, frozenset(NODES), "node-2")
     assert exception_for(symptom, route, [Fault("cordon", "node-2")]) is None
 
 
@@ -127,18 +127,6 @@ def test_a_flush_during_a_boot_explains_no_leak_once_policies_are_enforced(tmp_p
     report.add_observations(seen, faults, recovered=9, enforced=2)
     (violation,) = report.violations
     assert "at 3" in violation
-
-
-@pytest.mark.parametrize(
-    ("other", "explained"),
-    [("cut-management:node-2", True), ("cut-management:node-1", False), ("cordon:node-2", False)],
-)
-def test_a_reboot_explains_a_wrong_endpoint_only_on_a_node_without_updates(
-    other: str, explained: bool
-) -> None:
-    route = Route(frozenset({"node-2", "node-3"}), endpoint="node-3")
-    faults = Episode.parse(f"{other},reboot:node-3").faults
-    assert bool(exception_for(Symptom.WRONG_ANSWER, route, faults)) == explained
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,6 @@ class Route:
     needs: Needs = Needs.NOTHING
     pods: frozenset[str] = frozenset()  # the nodes with a Pod at an end of the path
     addressed: str = ""  # the node whose own address is part of the connections
-    endpoint: str = ""  # the node of the Pod behind a Service
 
 
 def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> str | None:
@@ -60,19 +59,9 @@ def exception_for(symptom: Symptom, route: Route, faults: Iterable[Fault]) -> st
     if Needs.EGRESS_IP in route.needs and (reason := _egress_exception(symptom, route, faults)):
         return reason
     if symptom is Symptom.WRONG_ANSWER:
-        if _has_outdated_endpoint(route, faults):
-            return "a rebooted node reused the address of an endpoint while another node could not learn that"
         return None
     reasons = (_exception(symptom, route, fault) for fault in faults if fault.host in route.nodes)
     return next(filter(None, reasons), None)
-
-
-def _has_outdated_endpoint(route: Route, faults: Sequence[Fault]) -> bool:
-    proxies = route.nodes - {route.endpoint}
-    targets = {"api", *proxies, *(f"{node}/antrea-agent" for node in proxies)}
-    return Fault("reboot", route.endpoint) in faults and any(
-        fault.kind in ("cut-management", "freeze", "stop") and fault.target in targets for fault in faults
-    )
 
 
 def _egress_exception(symptom: Symptom, route: Route, faults: Sequence[Fault]) -> str | None:

@@ -168,8 +168,6 @@ def _paths(ends: dict[str, Host], node_ip: str, mode: Mode) -> tuple[list[Path],
         nodes = frozenset(PODS.get(end, end) for end in (source, server, addressed) if end)
         pods = frozenset(PODS[end] for end in (source, server) if end in PODS)
         route = Route(nodes, needs | Needs.UNDERLAY if len(nodes) > 1 else needs, pods, addressed)
-        if via and Needs.MULTICAST not in needs:
-            route = replace(route, endpoint=PODS[server])
         return Path(name, ends[source], ends[server], port, route, via)
 
     def egress_path(name: str, source: str, server: str, egress: str, needs: Needs = Needs.NOTHING) -> Path:
