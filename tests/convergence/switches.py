@@ -55,6 +55,7 @@ WITHOUT_SWITCH = {
     **dict.fromkeys(("NetworkPolicies", "Egress"), "always runs; its feature gates are switched"),
     "ExternalNode": "runs only on machines that are not Nodes",
     "EarlyPods": "runs only with networkPolicyOnly, which needs another CNI plugin",
+    "ForeignPods": "runs without networkPolicyOnly, and changes nothing",
 }
 
 
