@@ -194,9 +194,8 @@ async def test_counts_outlive_flows_and_ovs(lab: Lab, made: Pods) -> None:
 
     # Adding a flow again resets its age, but not its counter.
     ofctl = "ovs-ofctl -O OpenFlow15"
-    lab.run_on_node(
-        NODE, ["sh", "-c", f"{ofctl} dump-flows --no-stats br-int table=250 | {ofctl} add-flows br-int -"]
-    )
+    counters = f"{ofctl} dump-flows --no-stats br-int table=250 | grep -v clone"  # not the exporter's flows
+    lab.run_on_node(NODE, ["sh", "-c", f"{counters} | {ofctl} add-flows br-int -"])
     send(netns, closed, 1, 1)
     await expect(lab, before, {DropReason.POLICY_ISOLATION: 2 + more, DropReason.POLICY_DROP: 2})
 
