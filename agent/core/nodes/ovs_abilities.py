@@ -22,11 +22,14 @@ def translates_ports(version: str) -> bool:
 
 
 async def query_port_translation(ovs_run_dir: Path) -> bool:
-    """Return ``translates_ports`` for the running ovs-vswitchd. Raises OSError."""
+    """Return ``translates_ports`` for the running ovs-vswitchd, or False if its version is unknown."""
     try:
         version = await unixctl.call(unixctl.control_socket(ovs_run_dir), "version")
-    except unixctl.UnixctlError as error:
-        raise OSError(f"ovs-vswitchd does not respond: {error}") from error
+    except (OSError, unixctl.UnixctlError) as error:
+        logger.warning(
+            "The version of Open vSwitch is unknown, so source ports are not translated: %s", error
+        )
+        return False
     if translates_ports(version):
         return True
     logger.info(
