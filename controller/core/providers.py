@@ -6,6 +6,7 @@ The providing feature inherits from the interface. A later feature gets it with
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
 
 from apis.ippools import PoolRange
@@ -22,11 +23,11 @@ class PolicyProvider:
     limits: PolicyLimits
 
 
-class OverlapChecker:
+class OverlapChecker(ABC):
     """Compares pools with the cluster's other address ranges. Its feature is always enabled."""
 
+    @abstractmethod
     def check_pools(
         self, pools: Table[Value], ranges_of: Callable[[Value], Iterable[PoolRange]], handler: Handler
     ) -> Handler:
         """Include a kind of pool in the comparisons, and add warnings to its admission handler."""
-        raise NotImplementedError
