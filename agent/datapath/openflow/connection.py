@@ -82,7 +82,7 @@ class Connection(asyncio.Protocol):
         self._writable.set()
         self._hello: asyncio.Future[None] = self._loop.create_future()
         self._lost: asyncio.Future[str] = self._loop.create_future()
-        self._heard = self._loop.time()
+        self._silence = 0.0  # seconds of unanswered echo requests
         self._echo: asyncio.Task[None] | None = None
 
     @classmethod
@@ -122,7 +122,7 @@ class Connection(asyncio.Protocol):
         self._transport.set_write_buffer_limits(high=1 << 20)
 
     def data_received(self, data: bytes) -> None:
-        self._heard = self._loop.time()
+        self._silence = 0.0
         try:
             events = self._stream.receive(data)
         except CodecError as error:
@@ -278,12 +278,13 @@ class Connection(asyncio.Protocol):
             question.future.set_result(event)
 
     async def _keep_alive(self) -> None:
+        """Count intervals instead of reading the clock: a frozen process has not read the peer's messages."""
         while not self._lost.done():
             await asyncio.sleep(ECHO_INTERVAL)
-            silent = self._loop.time() - self._heard
-            if silent > SILENCE_LIMIT:
-                self._end(f"{self.path} was silent for {silent:.0f} s")
+            if self._silence >= SILENCE_LIMIT:
+                self._end(f"{self.path} was silent for {self._silence:.0f} s")
             elif not self._lost.done():
+                self._silence += ECHO_INTERVAL
                 self.send(m.echo_request(self.next_xid()))
 
     # --- closing ---

@@ -6,11 +6,13 @@ from __future__ import annotations
 import asyncio
 import random
 import struct
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
 
+from agent.datapath.openflow import connection as connection_module
 from agent.datapath.openflow.bundle import Bundle
 from agent.datapath.openflow.codec import messages as m
 from agent.datapath.openflow.codec.events import ErrorMessage, Event, Unknown
@@ -138,6 +140,42 @@ async def test_open_fails_after_5_seconds_without_hello(tmp_path: Path) -> None:
     async with Server(tmp_path, peer) as path:
         with takes(5), pytest.raises(ConnectionLost, match="no hello"):
             await Connection.open(path)
+
+
+@pytest.mark.usefixtures("virtual_time")
+async def test_connection_ends_after_30_seconds_of_unanswered_echo_requests(tmp_path: Path) -> None:
+    async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await greet(reader, writer)
+        await reader.read()
+
+    async with Server(tmp_path, peer) as path:
+        connection = await Connection.open(path)
+        with takes(35):  # the first request is sent after 5 seconds
+            assert "was silent for" in await connection.lost()
+        await connection.close()
+
+
+async def test_a_pause_of_this_process_is_not_the_peers_silence(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(connection_module, "ECHO_INTERVAL", 0.01)
+    monkeypatch.setattr(connection_module, "SILENCE_LIMIT", 0.5)
+
+    async def peer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await greet(reader, writer)
+        while True:
+            kind, xid, _ = await read_message(reader)
+            writer.write(
+                m.message(m.BARRIER_REPLY, xid) if kind == m.BARRIER_REQUEST else m.echo_reply(xid, b"")
+            )
+
+    async with Server(tmp_path, peer) as path:
+        connection = await Connection.open(path)
+        await connection.barrier()
+        time.sleep(0.6)  # noqa: ASYNC251 - as if the process were frozen
+        await asyncio.sleep(0.02)
+        await connection.barrier()
+        await connection.close()
 
 
 @pytest.mark.usefixtures("virtual_time")
