@@ -218,9 +218,12 @@ async def test_dns_bypasses_a_frozen_agent_which_then_learns_the_addresses(world
     world.lab.kill(world.agent, "SIGSTOP")
     try:
         await world.wait_for_port("down")
+        # OVS queues only about 200 packets for the agent, so the large responses come last.
+        small = partial(look_up, world.host(ALLOWING), world.ips(SERVER)[0], "missing.example.org", timeout=2)
+        await eventually(small, equals=set(), ignoring=TimeoutError, in_thread=True, timeout=TIMEOUT)
+        assert await world.use(ALLOWING, "api.example.com") == [False, False]
         await eventually(partial(world.responses, ALLOWING, 2), equals={True}, timeout=TIMEOUT)
         assert await world.responses(DROPPING, timeout=0.5) == {False}
-        assert await world.use(ALLOWING, "api.example.com") == [False, False]
     finally:
         world.lab.kill(world.agent, "SIGCONT")
     await eventually(partial(world.reaches, ALLOWING, FIRST), equals=[True, True], timeout=TIMEOUT)
