@@ -85,7 +85,8 @@ class Bench:
         self.documents: dict[int, Any] = {}
         self.listeners: list[Callable[[], None]] = []
         self.gossip = SimpleNamespace(alive=frozenset(self.names), on_change=self.listeners.append)
-        vars(self.gossip).update(serve=_ignore, set_peers=_ignore, set_urgent=_ignore, request=_nothing)
+        vars(self.gossip).update(serve=_ignore, set_peers=_ignore, set_urgent=_ignore)
+        vars(self.gossip).update(request=_nothing, responds=_nothing)
         self.groups = SimpleNamespace(egress_groups={}, on_egress_groups=_ignore)
         self.interfaces, self.nodes = InterfaceStore(), NodeController(NODE, None, None, None)
         (file := directory / "agent.conf").write_text(f"nodeName: {NODE.name}\nrunDir: {directory}\n")

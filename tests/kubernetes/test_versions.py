@@ -31,6 +31,7 @@ SEEDS = Path(__file__).parents[1] / "data" / "seeds"
 VERSIONS = ("v1alpha2", "v1beta1")
 KINDS = {definition.kind: definition for definition in DEFINITIONS}
 DEPRECATED = "Warning: crd.antrea.io/v1alpha2 {kind} is deprecated; use crd.antrea.io/v1beta1 {kind}\n"
+GATE_OFF = "Warning: {} has no effect until the feature gate {} is true in antrea-agent.conf\n"
 
 Document = dict[str, Any]
 
@@ -73,7 +74,10 @@ def applied(cluster: Cluster, *names: str) -> Iterator[None]:
             ]
             old = sum(item["apiVersion"].endswith("/v1alpha2") for item in given)
             kind = given[0]["kind"]
-            assert printed.stderr == DEPRECATED.format(kind=kind) * bool(old)
+            warnings = DEPRECATED.format(kind=kind) * bool(old)
+            if any("bandwidth" in item["spec"] for item in given):
+                warnings += GATE_OFF.format("spec.bandwidth of this Egress", "EgressTrafficShaping")
+            assert printed.stderr == warnings
         yield
     finally:
         for name in reversed(done):
@@ -312,8 +316,9 @@ def test_a_secret_is_used_for_those_only_who_may_read_it(
 ) -> None:
     cluster.kubectl("apply", "-f", "-", input=ROLE)
     refused = cluster.kubectl("create", "--as=bob", "-f", "-", input=manifest, check=False)
+    warning = GATE_OFF.format("this PacketCapture", "PacketCapture") if manifest == CAPTURE else ""
     assert refused.stderr == (
-        f'Error from server: error when creating "STDIN": admission webhook "{webhook}" '
+        f'{warning}Error from server: error when creating "STDIN": admission webhook "{webhook}" '
         f"denied the request: {message}\n"
     )
     cluster.kubectl("create", "--as=alice", "-f", "-", input=manifest)
