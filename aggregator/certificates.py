@@ -55,20 +55,23 @@ class Certificates:
         self._returns = Backoff(initial=60, maximum=300, jitter=0, reset_after=600)
         self._next_return = float("-inf")
 
-    async def sync(self) -> Identity:
-        """Reissue certificates that are missing, damaged or expiring. Raises ApiError and
-        ConnectionFailed.
+    async def sync(self, serve: Callable[[Identity], None] = lambda _: None) -> Identity:
+        """Reissue certificates that are missing, damaged or expiring. Raises ApiError and ConnectionFailed.
+
+        Calls ``serve`` before it changes the APIService. kube-apiserver reads the discovery document at once
+        after a change, and if that fails, kubectl does not find the resource until the next refresh.
         """
         authority = await self._secret(CA_SECRET, None, lambda: create_authority(f"{NAME}-ca"))
         await self._secret(CLIENT_SECRET, authority, lambda: issue(authority, "flow-exporter", client=True))
         published = await self._read(CONFIG_MAPS.path(CA_CONFIG_MAP, self._namespace))
         if published.get("data") != (data := {"ca.crt": authority.certificate.decode()}):
             await self._write(CONFIG_MAPS, CA_CONFIG_MAP, {**published, "kind": "ConfigMap", "data": data})
-        await self._publish_bundle(b64encode(authority.certificate).decode())
         known = self._identity
         if known is None or known.authority != authority.certificate or known.pair.needs_renewal():
             pair = await asyncio.to_thread(issue, authority, NAME, names=self._names, key_type=self._key_type)
             known = self._identity = Identity(authority.certificate, pair)
+        serve(known)
+        await self._publish_bundle(b64encode(authority.certificate).decode())
         return known
 
     async def _secret(self, name: str, issuer: KeyPair | None, make: Callable[[], KeyPair]) -> KeyPair:

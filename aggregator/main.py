@@ -119,9 +119,12 @@ class Aggregator:
                 async with asyncio.timeout(CERTIFICATE_SECONDS):
                     await asked.wait()
             asked.clear()
-            self._identity = await _insist(certificates.sync)
-            if self._identity.pair != self._tls.pair:
-                self._tls.reload(self._identity.pair)
+            await _insist(lambda: certificates.sync(self._serve_identity))
+
+    def _serve_identity(self, identity: Identity) -> None:
+        self._identity = identity
+        if identity.pair != self._tls.pair:
+            self._tls.reload(identity.pair)
 
     async def _follow(self) -> None:
         """Apply changes of the configuration file and the certificates to the running components."""

@@ -86,3 +86,17 @@ async def test_the_controller_stands_in_if_allowed_and_an_unreachable_aggregator
     await kube.patch(PATH, {"metadata": {"annotations": saved}, "spec": replaced["spec"]})
     await aggregator.sync()
     assert await spec(kube, "service") == CONTROLLER, "Namespaces need time to be deleted"
+
+
+async def test_the_aggregator_serves_a_certificate_before_the_api_service_gets_its_ca(
+    kube: RestClient,
+) -> None:
+    def fail(_: object) -> None:
+        raise OSError("not served")
+
+    aggregator, served = Certificates(kube, NAME, ""), []
+    with pytest.raises(OSError, match="not served"):
+        await aggregator.sync(fail)
+    assert await spec(kube, "caBundle") is None
+    await aggregator.sync(served.append)
+    assert [await spec(kube, "caBundle")] == [b64encode(each.authority).decode() for each in served]
