@@ -152,8 +152,10 @@ def test_every_value_arrives_or_is_said_to_have_no_effect() -> None:
     found = rendered(",".join((*settings, *scraped)), given)
     assert found["Secret/antrea-ipsec"]["data"]["psk"]
     assert unheeded(marks, found, "antrea-config") == ["ipsec.psk"], "which is nowhere in the clear"
-    del found["ValidatingWebhookConfiguration/crdvalidator.antrea.io"]  # names an Egress's spec.bandwidth
-    assert not re.findall("host-lib-modules|SYS_MODULE|portmap|bandwidth", json.dumps(found))
+    words = re.findall(r"host-lib-modules|SYS_MODULE|portmap|[\w.]*bandwidth", json.dumps(found))
+    assert words == ["object.spec.bandwidth"], (
+        "a webhook names the Egress field, and nothing names the plugin"
+    )
 
 
 @rendering
