@@ -31,6 +31,18 @@ kind: Pod
 metadata: {{name: pooled, namespace: pool}}
 spec: {{nodeName: {node}, serviceAccountName: own, containers: [{{name: main, image: "{image}"}}]}}
 """
+LOOKUPS = """
+import os, socket
+os.environ["RES_OPTIONS"] = "timeout:20 attempts:1"
+for _ in range(200):
+    socket.getaddrinfo("kubernetes.default", None)
+"""
+
+
+def test_stand_in_loses_no_dns_lookup_on_any_node(bed: Bed) -> None:
+    """The migration tests DNS first. A lookup sends two queries from one port, and CoreDNS may be local."""
+    for node in bed.cluster.nodes:
+        bed.cluster.kubectl("exec", f"intruder-{node.name}", "--", "python3", "-c", LOOKUPS)
 
 
 def test_dry_run_prints_the_plan_and_changes_nothing(bed: Bed) -> None:

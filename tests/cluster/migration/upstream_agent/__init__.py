@@ -10,4 +10,7 @@ It differs from upstream where the userspace datapath requires that:
 - Packet marks do not cross the gateway. An Egress mark travels in the source MAC address, and the mark
   of kubelet's probes in the TTL. Each needs one more rule in the mangle table.
 - The host must ignore the packets that it sees on the Pods' veths.
+- One more flow delivers the second request of an unanswered UDP connection to a Service's local endpoint.
+  The recorded flows send it through the gateway. Conntrack then takes it for another connection, and the
+  replies keep the endpoint's address.
 """

@@ -86,6 +86,10 @@ class Pipeline:
 
     def _services(self, pods: Sequence[Pod]) -> Iterator[str]:
         """Balance ClusterIPs. NodePorts, and Services without endpoints, are left to kube-proxy."""
+        yield self._flow(  # a UDP request that follows the first one before any reply
+            3, "ConntrackState", 190, "ct_state=+new+trk,ct_mark=0x10/0x10,ip",
+            "set_field:0x200/0x200->reg0,goto_table:AntreaPolicyEgressRule",
+        )  # fmt: skip
         for service in self._api.items("services"):
             if "." not in (cluster_ip := service["spec"].get("clusterIP", "")):
                 continue
