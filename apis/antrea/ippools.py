@@ -20,7 +20,8 @@ POD_IPS: Final = "ipam.antrea.io/pod-ips"  # on a Pod
 ALLOWED_NAMESPACES: Final = "ipam.antrea.io/allowed-namespaces"  # on an IPPool
 NAMESPACE_LIMIT: Final = "ipam.antrea.io/max-ips-per-namespace"  # on an IPPool
 MAX_ALLOCATIONS: Final = 6000  # one object holds them all
-MAX_BYTES: Final = 1_500_000  # etcd stores 1.5 MiB; the rest is for the last entry and other metadata
+MAX_BYTES: Final = 1_500_000  # etcd stores 1.5 MiB; the rest is for the last entry, releasedIPs and metadata
+MAX_RELEASED: Final = 1024  # addresses in releasedIPs; at most 43 kB
 ALLOCATED = "Allocated"
 RESERVED = "Reserved"  # for a replica of a StatefulSet, whose Pod has had the address
 PREALLOCATED = "Preallocated"  # for a replica whose Pod has not had it yet
@@ -102,6 +103,10 @@ class Usage(_Struct, frozen=True, omit_defaults=False):
 class Status(_Struct, frozen=True, omit_defaults=False):
     ip_addresses: tuple[Allocation, ...] = ()
     usage: Usage | None = None
+    # Oldest first. Earlier releases neither read nor change it, because they write with a merge patch.
+    released_ips: tuple[str, ...] | msgspec.UnsetType = msgspec.field(
+        name="releasedIPs", default=msgspec.UNSET
+    )
 
 
 class Metadata(_Struct, frozen=True):
@@ -151,6 +156,10 @@ class Allocations:
             except (OSError, ValueError):
                 number = -position
             self.entries[-position if number in self.entries else number] = entry
+        self._released: dict[int, str] = {}  # oldest first; some may be allocated again
+        for text in (pool.status.released_ips or ())[-MAX_RELEASED:]:
+            with suppress(OSError, ValueError):
+                self._released[int.from_bytes(socket.inet_pton(family, text))] = text
         spans = (each.given_out for each in pool.spec.ranges())
         self._ranges = [range(int(span.first), int(span.last) + 1) for span in spans if span is not None]
         self._unusable = {int(self.gateway), int(network[0])}
@@ -210,7 +219,8 @@ class Allocations:
         )
 
     def status(self) -> Status:
-        return Status(tuple(self.entries.values()), Usage(self.total, len(self.entries)))
+        released = tuple(self._released.values())[-MAX_RELEASED:] or self.pool.status.released_ips
+        return Status(tuple(self.entries.values()), Usage(self.total, len(self.entries)), released)
 
     def check_access(self, namespace: str, count: int, replica: StatefulSetOwner | None = None) -> None:
         """Raise PoolError unless the Namespace may use the pool and take ``count`` more addresses.
@@ -245,7 +255,24 @@ class Allocations:
             )
 
     def find_free(self, count: int = 1, excluded: Collection[int] = ()) -> range:
-        """Return the first ``count`` consecutive free addresses. Raises PoolExhausted."""
+        """Return the ``count`` consecutive addresses that have been free longest. Raises PoolExhausted.
+
+        A Node that is cut off may still have a released address as a Service's endpoint.
+        """
+        released = list(self._released)
+
+        def reusing(oldest: int) -> range:
+            return self._first_free(count, {*excluded, *released[oldest:]})
+
+        if reusing(len(released)):
+            return reusing(0) or reusing(bisect_left(range(len(released)), 1, key=lambda n: len(reusing(n))))
+        remedy = "add a range to it"
+        if self.overlaps:
+            remedy += f", or delete IPPool {min(self.overlaps.values())}, which overlaps it"
+        raise PoolExhausted(f"failed to allocate IP: Pool {self.name} is exhausted: {remedy}")
+
+    def _first_free(self, count: int, excluded: Collection[int]) -> range:
+        """Return the first ``count`` consecutive free addresses, or an empty range."""
         for span in self._ranges:
             first = span.start
             for number in span:
@@ -254,10 +281,7 @@ class Allocations:
                     first = number + 1
                 elif number + 1 - first == count:
                     return range(first, number + 1)
-        remedy = "add a range to it"
-        if self.overlaps:
-            remedy += f", or delete IPPool {min(self.overlaps.values())}, which overlaps it"
-        raise PoolExhausted(f"failed to allocate IP: Pool {self.name} is exhausted: {remedy}")
+        return range(0)
 
     def preallocate(self, number: int, replica: StatefulSetOwner) -> None:
         """Reserve a free address for a replica that has no Pod yet."""
@@ -268,7 +292,9 @@ class Allocations:
     def assign(self, number: int, pod: PodOwner | None, stateful_set: StatefulSetOwner | None) -> None:
         """Set the owners of an address. Without any, the address becomes free."""
         if number < 0 or not (pod or stateful_set):
-            del self.entries[number]
+            if self.entries.pop(number).phase != PREALLOCATED and number >= 0:
+                self._released.pop(number, None)
+                self._released[number] = str(self.address(number))
         else:
             owner = AddressOwner(pod, stateful_set)
             self.entries[number] = Allocation(

@@ -147,6 +147,12 @@ spec:
                             index:
                               description: Index of the Pod in the StatefulSet.
                               type: integer
+              releasedIPs:
+                description: The last 1,024 addresses that were released, oldest first. They are reused in this
+                  order, when no other address is free.
+                type: array
+                items:
+                  type: string
               usage:
                 description: Usage of the pool.
                 type: object
@@ -298,6 +304,12 @@ spec:
                             index:
                               description: Index of the Pod in the StatefulSet.
                               type: integer
+              releasedIPs:
+                description: The last 1,024 addresses that were released, oldest first. They are reused in this
+                  order, when no other address is free.
+                type: array
+                items:
+                  type: string
               usage:
                 description: Usage of the pool.
                 type: object

@@ -13,6 +13,7 @@ from openapi.definitions.schema import (
     record,
     required,
     string,
+    strings,
 )
 from openapi.definitions.shapes import ip, ip_range, namespaced_name, usage
 
@@ -91,6 +92,10 @@ def _status() -> Schema:
         "The pool's allocations.",
         {
             "ipAddresses": items("Allocated addresses.", record("One address.", address)),
+            "releasedIPs": strings(
+                "The last 1,024 addresses that were released, oldest first. They are reused in this order, "
+                "when no other address is free."
+            ),
             "usage": usage(),
         },
     )

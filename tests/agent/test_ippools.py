@@ -257,6 +257,28 @@ async def test_a_new_sandbox_gets_the_address_of_one_that_vanished_without_del(
 
 
 @pytest.mark.daemons
+async def test_nodes_and_reservations_reuse_a_released_address_last(cluster: Cluster) -> None:
+    async def allocate(node: str, name: str, ip: str = "") -> str:
+        agent = PoolAllocator(cluster.agent, node)
+        return str((await agent.allocate("reuse", owner(name), ip_address(ip) if ip else None)).ip)
+
+    await cluster.plane.create(ip_pool("reuse", "10.10.0.2", 5, "10.10.0.1/24"))
+    for name in ("r2", "r3", "r4"):
+        await allocate("a", name)
+    for name in ("r4", "r2", "r3"):
+        await PoolAllocator(cluster.agent, "a").release(owner(name))
+    await cluster.plane.create(stateful_set("reuse", 1, {POOLS: "reuse"}))
+    controller = asyncio.create_task(cluster.run_controller(grace=3600))
+    try:
+        await eventually(lambda: cluster.holders("reuse"))
+    finally:
+        await stop(controller)
+    assert await cluster.holders("reuse") == {"10.10.0.5": "Preallocated"}
+    assert await allocate("b", "fixed", "10.10.0.3") == "10.10.0.3"
+    assert [await allocate("b", name) for name in "xyz"] == ["10.10.0.6", "10.10.0.4", "10.10.0.2"]
+
+
+@pytest.mark.daemons
 async def test_overlapping_pools_never_allocate_the_same_address(cluster: Cluster) -> None:
     agent = PoolAllocator(cluster.agent, "a")
 

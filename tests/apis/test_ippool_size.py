@@ -44,6 +44,16 @@ def test_a_pool_is_exhausted_before_etcd_rejects_it(name_length: int, annotation
         pool.check_access(NAMESPACE, 1)
 
 
+def test_a_full_pool_has_room_for_its_released_addresses() -> None:
+    prefix = "fd00" + ":ffff" * 6
+    pool = Allocations(msgspec.convert(ip_pool("large", f"{prefix}:1000", 8000, f"{prefix}:1/64"), IPPool))
+    for number in pool.find_free(2000):
+        pool.assign(number, sandbox("gone"), None)
+        pool.assign(number, None, None)
+    fill(pool, "p" * 253)
+    assert stored_size(pool) < ETCD_LIMIT - 20_000, "labels and managedFields need room too"
+
+
 @pytest.mark.parametrize("replicas", [1, 2000])
 def test_reserved_replicas_can_start_in_a_full_pool(replicas: int) -> None:
     pool = empty_pool()

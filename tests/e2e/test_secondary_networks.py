@@ -244,9 +244,11 @@ async def test_a_plugin_list_works_and_ignored_input_gets_events(cluster: Cluste
     await cluster.apply("k8s.cni.cncf.io/v1", "NetworkAttachmentDefinition", "listed", spec)
     await cluster.network("foreign", type="macvlan")
     await cluster.pod(
-        "k", 1, json.dumps([{"name": "listed", "ips": ["10.101.0.20/24"]}, {"name": "foreign"}])
+        "k", 1, json.dumps([{"name": "listed", "ips": ["10.101.0.99/24"]}, {"name": "foreign"}])
     )
-    assert "10.101.0.10/24" in await cluster.run("k", "ip address show eth1")
+    [ip] = (await cluster.status("k", "eth1"))["eth1"]["ips"]
+    assert f"{ip}/24" in await cluster.run("k", "ip address show eth1")
+    await cluster.allocates([ip])
     notes = (
         "plugins[1] (tuning)",
         "route to 0.0.0.0/0",

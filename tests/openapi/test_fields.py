@@ -34,6 +34,7 @@ for _version in ("v1beta1", "v1alpha2"):
     )
     del _SPEC["destinations"], _SPEC["strictEnforcement"], _STATUS["assignments"], _STATUS["allocatedIPs"]
     del _STATUS["cloudRefusedIPs"]
+    del SCHEMAS["IPPool", _version]["properties"]["status"]["properties"]["releasedIPs"]
 
 
 @pytest.mark.parametrize(("kind", "version"), SCHEMAS)
