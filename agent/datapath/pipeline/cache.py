@@ -56,10 +56,14 @@ class DatapathCache:
         """If the version needs it, purge the cache now, and again shortly afterwards unless stopped."""
         if not self._needs_purge:
             return
+        self._cancel_repeat()
+        await self._purge()
+        self._cancel_repeat()  # of a concurrent call
+        self._again = asyncio.create_task(self._purge_again(), name="datapath-cache")
+
+    def _cancel_repeat(self) -> None:
         if self._again is not None:
             self._again.cancel()
-        await self._purge()
-        self._again = asyncio.create_task(self._purge_again(), name="datapath-cache")
 
     async def stop(self) -> None:
         if self._again is not None:

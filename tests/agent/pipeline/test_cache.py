@@ -46,6 +46,14 @@ def test_only_old_and_unknown_versions_need_the_purge(version: str, expected: bo
     assert cache.needs_purge(version) is expected
 
 
+async def test_concurrent_purges_leave_no_task_after_a_stop(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(unixctl, "call", lambda *_, **__: asyncio.sleep(0))
+    datapath, before = cache.DatapathCache(Path), asyncio.all_tasks()
+    await asyncio.gather(datapath.forget(), datapath.forget())
+    await datapath.stop()
+    assert asyncio.all_tasks() == before
+
+
 @pytest.fixture(scope="module")
 def net(image_ovs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[PodNet]:
     with three_pods(tmp_path_factory.mktemp("c")) as net:
