@@ -4,7 +4,8 @@ Streams continue while no agent runs. The kernel leaves the agent's groups when 
 those leave messages, and the interfaces are set to accept all multicast frames.
 
 The kernel puts the leaves of many groups into one report. So a group enters the table before it is joined,
-and the rules look past the records of groups that have just been removed from the table.
+and the rules look past the records of groups that have just been removed from the table. If those would be
+too many, the agent leaves them while the table still drops the reports, and repeats the leaves afterwards.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_ALLMULTI
 from agent.core.context import Agent
 from agent.features.multicast import igmp
 from agent.features.multicast.filters import ANY_SOURCE, Filter
-from agent.features.multicast.sockets import MembershipSockets
+from agent.features.multicast.sockets import Join, MembershipSockets, filter_of, repeat_leaves
 from agent.host.gateway import link_index
 from agent.host.hostwatch import HostSubscription
 from agent.host.netlink import Netlink
@@ -39,6 +40,7 @@ _ROUTABLE = "ip daddr 224.0.1.0-239.255.255.255 ip protocol != 2"
 _FIRST_ROUTABLE = 0xE0000100
 # Where a record can start, in bits. Older kernels cannot match past the first 255 bytes of a report.
 _RECORD_OFFSETS = range(64, 1952, 32)
+_MAX_SKIPPED = 200  # bytes of records that may precede a leave which the rules must find
 _EXPECTED = (LookupError, NftError, OSError)
 
 
@@ -65,6 +67,7 @@ class HostForwarding:
         self._transport = ""
         self._protected: set[tuple[int, Filter]] = set()  # the joins whose leave messages the table drops
         self._table_works = False
+        self._one_at_a_time = asyncio.Lock()  # for the table and the sockets
         self._links = ReconcileLoop("multicast-interfaces", self._sync_links, expected=_EXPECTED, resync=60)
         self._joins = ReconcileLoop("multicast-joins", self._sync_joins, expected=_EXPECTED, cooldown=0.01)
         self._rules = ReconcileLoop(
@@ -115,10 +118,6 @@ class HostForwarding:
         return {(group, each) async for group in paced(routable) for each in self._filters(group)}
 
     async def _sync_joins(self) -> None:
-        # Joins and leaves follow the table, unless it cannot be written.
-        desired = self._protected if self._table_works else await self._desired() | self._protected
-        indexes = list(self._interfaces.values())
-
         def update() -> None:
             joins = {(index, *each) for index in indexes for each in desired}
             try:
@@ -126,25 +125,43 @@ class HostForwarding:
             finally:
                 self._sockets.retain(joins)
 
-        await asyncio.to_thread(update)
+        async with self._one_at_a_time:
+            # Joins and leaves follow the table, unless it cannot be written.
+            desired = self._protected if self._table_works else await self._desired() | self._protected
+            indexes = list(self._interfaces.values())
+            await asyncio.to_thread(update)
 
     async def _sync_rules(self) -> None:
         if not self._interfaces:
             return
-        desired = await self._desired()
+        async with self._one_at_a_time:
+            desired, works = await self._desired(), False
+            groups = {group for group, _ in desired}
+            leaving = {join for join in self._sockets.joins if join[1] not in groups}
+            hides_others = sum(8 + 4 * len(filter_of(join).included) for join in leaving) > _MAX_SKIPPED
+            try:
+                if hides_others:
+                    await self._write_table(desired, self._sockets.joins)
+                    await asyncio.to_thread(self._sockets.retain, self._sockets.joins - leaving)
+                await self._write_table(desired)
+                works = True
+                if hides_others:
+                    await asyncio.to_thread(repeat_leaves, leaving)
+            finally:
+                self._protected, self._table_works = desired, works
+                self._joins.trigger()
+
+    async def _write_table(self, desired: set[tuple[int, Filter]], joins: Collection[Join] = ()) -> None:
         names, groups = sorted(self._interfaces), {group for group, _ in desired}
-        sources = {(group, source) for group, each in desired for source in each.included}
+        held = {(join[1], filter_of(join)) for join in joins}
+        sources = {(group, source) for group, each in desired | held for source in each.included}
         # With encryption, Pods' packets leave in plain text only through explicitly listed interfaces.
         outbound = [name for name in names if name in self._configured or not self._encrypted]
-        works = False
+        text = chains(self._node, self._transport, names, outbound, groups, sources, dict(held).keys())
         try:
-            await self._table.replace(chains(self._node, self._transport, names, outbound, groups, sources))
-            works = True
+            await self._table.replace(text)
         except NftError as error:
             raise NftError(f"{error}; multicast needs the kernel module nft_dup_ipv4") from error
-        finally:
-            self._protected, self._table_works = desired, works
-            self._joins.trigger()
 
 
 def chains(
@@ -154,8 +171,12 @@ def chains(
     outbound: list[str],
     groups: Collection[int],
     sources: Collection[tuple[int, int]] = (),
+    held: Collection[int] = (),
 ) -> str:
-    """Return the table's chains. ``dup`` decrements the TTL in prerouting, and never copies a copy."""
+    """Return the table's chains. ``dup`` decrements the TTL in prerouting, and never copies a copy.
+
+    Only IGMPv3 leaves are dropped for the groups in ``held``. An IGMPv2 leave hides no other.
+    """
     pods = next(cidr for cidr in node.pod_cidrs if cidr.version == 4)
     gateway = f'"{node.gateway_name}"'
     interfaces = "{ " + ", ".join(f'"{name}"' for name in inbound) + " }"
@@ -178,7 +199,7 @@ def chains(
         output.append(f"{message} {igmp.LEAVE} @th,32,32 {joined} {DISCARD_COPY}")
     output.append(f"{message} {igmp.REPORT_V3} jump reports")
     # A leave is a record's header and group or, for a source-specific join, its group and first source.
-    leaves = [igmp.TO_INCLUDE << 56 | group for group in sorted(groups)]
+    leaves = [igmp.TO_INCLUDE << 56 | group for group in sorted({*groups, *held})]
     leaves += [group << 32 | source for group, source in sorted(sources)]
     reports = []
     for offset in _RECORD_OFFSETS:

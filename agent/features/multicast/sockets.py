@@ -31,6 +31,10 @@ class MembershipSockets:
         with suppress(ValueError):  # the hard limit can exceed fs.nr_open
             resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
+    @property
+    def joins(self) -> Set[Join]:
+        return self._joined.keys()
+
     def join(self, joins: Set[Join]) -> None:
         """Add the missing memberships. Raises OSError."""
         for join in joins - self._joined.keys():
@@ -68,8 +72,21 @@ class MembershipSockets:
             holder.close()
 
 
+def filter_of(join: Join) -> Filter:
+    return join[2] if len(join) == 3 else ANY_SOURCE
+
+
+def repeat_leaves(joins: Set[Join]) -> None:
+    """Make the kernel report again that these memberships have ended, unless another program has them."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as holder:
+        for join in joins:
+            with suppress(OSError):  # the router then lets the membership expire
+                _add(holder, join)
+            _drop(holder, join)
+
+
 def _add(holder: socket.socket, join: Join) -> None:
-    included, excluded = join[2] if len(join) == 3 else ANY_SOURCE
+    included, excluded = filter_of(join)
     if not included:
         holder.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, _request(join))
     option = _MCAST_JOIN_SOURCE_GROUP if included else _MCAST_BLOCK_SOURCE
