@@ -402,3 +402,10 @@ def _check_sinks(value: AggregatorConfig, source: str) -> None:
     except ValueError as error:
         remedy = str(error)
     config.check(not remedy, "flowCollector.address", source, collector.address, remedy)
+    if protocol == "udp":
+        logger.warning(
+            "flowCollector.address in %s has %r, so records that the network drops are lost without an "
+            "error: prefer tcp or tls.",
+            source,
+            collector.address,
+        )

@@ -63,3 +63,19 @@ def test_a_sink_outlasts_a_file_that_is_half_written_wrong_or_gone(tmp_path: Pat
 def test_an_unknown_key_is_ignored_with_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     assert load(tmp_path, "clickhouse: {enable: true}") == config.AggregatorConfig()
     assert "did you mean clickHouse" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("section", "warns"),
+    [
+        ("{enable: true, address: 'a:4739:udp'}", True),
+        ("{enable: true, address: '[fd00::1]:udp'}", True),
+        ("{enable: true, address: udp}", False),
+        ("{enable: false, address: 'a:4739:udp'}", False),
+    ],
+)
+def test_a_collector_over_udp_causes_a_warning(
+    section: str, warns: bool, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    load(tmp_path, f"flowCollector: {section}")
+    assert ("lost without an error" in caplog.text) is warns

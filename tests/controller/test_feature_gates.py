@@ -124,8 +124,11 @@ async def test_gates_are_read_as_the_daemons_read_them(config_maps: tuple[Config
     assert (agent["Egress"], agent["BGPPolicy"]) == ("Disabled", "Enabled")
 
 
-async def creation_warnings(kind: str, gates: dict[str, bool], client: RestClient | None) -> list[str]:
-    request = {"kind": {"kind": kind}, "resource": {}, "operation": "CREATE", "object": {"kind": kind}}
+async def creation_warnings(
+    kind: str, gates: dict[str, bool], client: RestClient | None, **fields: object
+) -> list[str]:
+    created = {"kind": kind, **fields}
+    request = {"kind": {"kind": kind}, "resource": {}, "operation": "CREATE", "object": created}
     async with webhooks(gates, client=client) as served:
         verdict = await served.review("/validate/featuregate", request)
     assert verdict["allowed"]
@@ -163,3 +166,21 @@ async def test_an_object_whose_gate_is_off_is_admitted_with_a_warning(
 
 async def test_a_gate_that_cannot_be_read_causes_no_warning() -> None:
     assert await creation_warnings("TrafficControl", {}, None) == []
+
+
+@pytest.mark.parametrize(
+    ("protocol", "enabled", "expected"),
+    [
+        ({"ipfix": {"transport": "udp"}}, True, ["lost without an error"]),
+        ({"ipfix": {"transport": "udp"}}, False, ["feature gate", "lost without an error"]),
+        ({"ipfix": {"transport": "tcp"}}, True, []),
+        ({"grpc": {}}, True, []),
+        ("udp", True, []),
+    ],
+)
+async def test_a_flow_destination_over_udp_is_admitted_with_a_warning(
+    protocol: object, enabled: bool, expected: list[str], config_maps: tuple[ConfigMaps, RestClient]
+) -> None:
+    gates, spec = {"FlowExporter": enabled}, {"protocol": protocol}
+    warnings = await creation_warnings("FlowExporterDestination", gates, config_maps[1], spec=spec)
+    assert all(text in warning for text, warning in zip(expected, warnings, strict=True))

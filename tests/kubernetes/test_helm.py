@@ -70,3 +70,12 @@ def test_a_cluster_moves_to_helm_and_keeps_what_was_edited(cluster: Cluster, tmp
     kinds = "crds,daemonsets,clusterroles,roles,configmaps,apiservices,validatingwebhookconfigurations"
     left = cluster.kubectl("get", "-A", kinds, "-l", "app=antrea", "-o", "jsonpath={.items[*].kind}").stdout
     assert set(left.split()) == {"CustomResourceDefinition"}
+
+
+def test_the_aggregators_chart_warns_of_a_collector_over_udp(cluster: Cluster) -> None:
+    name = "flow-aggregator"
+    for enable, protocol, warns in ((True, "udp", True), (True, "tcp", False), (False, "udp", False)):
+        values = {"flowCollector": {"enable": enable, "address": f"collector:4739:{protocol}"}}
+        words = ("install", name, helm.CHARTS / name, "-n", name, "--dry-run=client")
+        printed = helm.run(*words, values=values, kubeconfig=cluster.kubeconfig)
+        assert ("lost without an error" in printed) is warns

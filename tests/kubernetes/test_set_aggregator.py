@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -85,6 +86,9 @@ runDir: {tmp_path}
             await sender.send([whole(source_transport_port=4242)])
             await sender.close()
             assert (await eventually(collector.records))[0]["sourceTransportPort"] == 4242
+        words = [command("antctl"), "set", NAME, f"flowCollector.address={address}:udp"]
+        printed = await asyncio.to_thread(subprocess.check_output, words, stderr=subprocess.STDOUT, text=True)
+        assert "lost without an error" in printed
     finally:
         process.terminate()
         await process.wait()

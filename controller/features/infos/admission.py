@@ -1,17 +1,23 @@
-"""Warn a user who writes an object that has no effect because a feature gate is off."""
+"""Warn a user who writes an object whose feature gate is off, or that exports flows over UDP."""
 
 from __future__ import annotations
 
 import asyncio
 from typing import Final, NamedTuple
 
-from apiserver.admission import ALLOWED, AdmissionRequest, Verdict
+import msgspec
+
+from apiserver.admission import AdmissionRequest, Verdict
 from client.errors import ApiError, ConnectionFailed
 from controller.features.infos.paths import FeatureGatesPath
 from runtime.features import FeatureGates
 
 PATH: Final = "/validate/featuregate"
 READ_TIMEOUT: Final = 1.5  # seconds; kube-apiserver waits 2 for this webhook
+_UDP_WARNING: Final = (
+    "spec.protocol.ipfix.transport is udp, so records that the network drops are lost without an error: "
+    "prefer tcp or tls"
+)
 
 
 class _Need(NamedTuple):
@@ -42,15 +48,18 @@ class GateWarnings:
         self._own = own
 
     async def __call__(self, request: AdmissionRequest) -> Verdict:
-        need = NEEDS.get(request.kind.kind)
-        if need is None or not await self._is_off(need):
-            return ALLOWED
-        subject = f"{need.field} of this" if need.field else "this"
-        warning = (
-            f"{subject} {request.kind.kind} has no effect until the feature gate {need.gate} is true in "
-            f"antrea-{need.component}.conf"
-        )
-        return Verdict(True, warnings=[warning])
+        kind, warnings = request.kind.kind, []
+        if (need := NEEDS.get(kind)) and await self._is_off(need):
+            subject = f"{need.field} of this" if need.field else "this"
+            warnings.append(
+                f"{subject} {kind} has no effect until the feature gate {need.gate} is true in "
+                f"antrea-{need.component}.conf"
+            )
+        if kind == "FlowExporterDestination" and request.object is not None:
+            match msgspec.json.decode(request.object):
+                case {"spec": {"protocol": {"ipfix": {"transport": "udp"}}}}:
+                    warnings.append(_UDP_WARNING)
+        return Verdict(True, warnings=warnings)
 
     async def _is_off(self, need: _Need) -> bool:
         if need.component == "controller":
