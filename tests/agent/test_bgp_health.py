@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.features.bgp.bird import Bird, BirdError, find_program, installed_version
+from agent.features.bgp.bird import RESERVE, Bird, BirdError, find_program, installed_version
 from agent.features.bgp.health import BGPHealth
-from runtime.health import LASTING
+from runtime.health import LASTING, findings
+from runtime.workqueue import ReconcileLoop
 from tests.agent.test_bgp import PEER, peering
 from tests.support.smalldisk import small_disk
 from tests.support.waiting import eventually
@@ -88,9 +89,33 @@ async def test_routes_change_while_the_disk_is_full(tmp_path: Path, monkeypatch:
                 bird.write_config(config(count))
                 await bird.command("configure")
                 await eventually(routes, equals=count)
-            with pytest.raises(OSError, match="No space left"):
+            with pytest.raises(OSError, match="is full"):
                 bird.write_config(config(5000))
             assert bird.config.read_bytes().rstrip() == config(1000)
         finally:
             process.kill()
             await process.wait()
+
+
+@pytest.mark.lab
+@pytest.mark.usefixtures("virtual_time")
+async def test_routes_that_do_not_fit_on_the_disk_are_reported_until_there_is_space(tmp_path: Path) -> None:
+    async def write() -> None:
+        bird.write_config(bytes(2 * RESERVE))
+
+    def causes() -> list[str]:
+        return [each.cause for each in findings() if each.component == "bgp"]
+
+    with small_disk(tmp_path / "run", pages=128) as disk:
+        bird = Bird(disk.path / "bird.conf")
+        bird.write_config(b"")
+        disk.fill()
+        async with asyncio.TaskGroup() as tasks:
+            loop = tasks.create_task(ReconcileLoop("bgp", write, expected=(OSError,)).run())
+            try:
+                (cause,) = await eventually(causes, timeout=5 * LASTING, interval=1)
+                disk.empty()
+                await eventually(causes, equals=[], timeout=5 * LASTING, interval=1)
+            finally:
+                loop.cancel()
+    assert f"{bird.config} is full, so this Node's BGP routes cannot change. Free some space" in cause

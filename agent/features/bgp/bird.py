@@ -64,9 +64,15 @@ class Bird:
         try:
             replace_file(self.config, content + b"\n" * RESERVE, 0o600)
         except OSError as error:
-            size = self.config.stat().st_size if self.config.exists() else 0
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or len(content) > size:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
+            size = self.config.stat().st_size if self.config.exists() else 0
+            if len(content) > size:
+                raise OSError(
+                    error.errno,
+                    f"The file system of {self.config} is full, so this Node's BGP routes cannot change. "
+                    "Free some space on the Node.",
+                ) from error
             with self.config.open("r+b") as file:
                 file.write(content.ljust(size, b"\n"))
 
