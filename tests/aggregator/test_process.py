@@ -33,6 +33,7 @@ from client.resources import CONFIG_MAPS, SECRETS
 from client.rest import RestClient
 from lab.directory import LabFacts, write_atomically
 from lab.handle import Lab
+from lab.ports import reserve
 from lab.supervisor import flows
 from tests.aggregator.collector import collecting
 from tests.aggregator.processes import children, command_line
@@ -207,11 +208,15 @@ async def test_status_warns_of_a_sink_that_stays_down(lab: Lab) -> None:
     def status() -> components.Component:
         return addons.aggregator(Kube(Session(current(), str(lab.kubeconfig))))
 
-    async with collecting() as collector:
-        port = collector.port
+    def subjects() -> list[str]:
+        found = status()
+        return [each.reason.partition(": ")[0] for each in found.warnings] if found else []
+
+    port = reserve()
     settings(lab, flowCollector={"enable": True, "address": f"127.0.0.1:{port}", "recordFormat": "JSON"})
-    [warning] = await eventually(lambda: (found := status()) and found.warnings, timeout=120, in_thread=True)
-    assert warning.reason.startswith("Flow records do not reach the sink flowCollector: ")
+    # After a change of the CA, the warning is that the API does not respond, until the APIService has it too.
+    expected = ["Flow records do not reach the sink flowCollector"]
+    await eventually(subjects, equals=expected, timeout=120, in_thread=True)
     async with collecting(port=port):
         await eventually(lambda: status().state, equals="OK", timeout=60, in_thread=True)
 
