@@ -35,6 +35,7 @@ from agent.net.wellknown import EGRESS_REPLY_MAC, HOST_LOCAL_TTL, MASQUERADED_TT
 from apis.antrea.drops import DropReason
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
+_ROUTER_MESSAGES = (134, 137)  # the ICMPv6 types Router Advertisement and Redirect
 MULTICAST6 = ipaddress.ip_network("ff00::/8")
 
 _ANSWER_ARP = (  # all of a reply but the two protocol addresses
@@ -173,14 +174,29 @@ class ConnectivityFlows:
         )
 
     def _neighbour_discovery(self) -> Iterator[Flow]:
-        """Yield the flows that switch IPv6 neighbor discovery and multicast with the NORMAL action."""
+        """Yield the flows that switch IPv6 neighbor discovery and multicast with the NORMAL action.
+
+        Pods may use link-local addresses for nothing else, because rules know a Pod by its other addresses.
+        They may not act as routers, or advertise the addresses of others, apart from link-local ones.
+        """
         if 6 not in self._families:
             return
-        flow = self._build.flow
-        yield flow(t.SPOOF_GUARD, NORMAL, m.nw_src(LINK_LOCAL), goto=t.IPV6)
+        flow, drop, from_pod = self._build.flow, self._build.drop, r.PKT_SOURCE.match(r.FROM_POD)
+        yield self._advertisement(LINK_LOCAL, from_pod)
+        yield drop(DropReason.SPOOFED_SOURCE, t.IPV6, HIGH, from_pod, m.icmp(ND_ADVERTISEMENT, version=6))
+        for kind in _ROUTER_MESSAGES:
+            yield drop(DropReason.UNKNOWN_SENDER, t.IPV6, HIGH, from_pod, m.icmp(kind, version=6))
         for kind in (ND_SOLICITATION, ND_ADVERTISEMENT):
             yield flow(t.IPV6, NORMAL, m.icmp(kind, 0, version=6), do=(a.output(a.NORMAL),))
         yield flow(t.IPV6, NORMAL, m.nw_dst(MULTICAST6), do=(a.output(a.NORMAL),))
+        yield drop(DropReason.SPOOFED_SOURCE, t.IPV6, LOW + 1, from_pod, m.nw_src(LINK_LOCAL))
+        yield drop(DropReason.UNKNOWN_SENDER, t.IPV6, LOW, from_pod, m.nw_dst(LINK_LOCAL))
+
+    def _advertisement(self, targets: IPNetwork, sender: bytes) -> Flow:
+        """Return the flow that lets a sender answer for these addresses in neighbor discovery."""
+        target = m.masked(f.ND_TARGET, int(targets.network_address), int(targets.netmask))
+        match = (sender, m.icmp(ND_ADVERTISEMENT, 0, version=6), target)
+        return self._build.flow(t.IPV6, HIGH + 1, *match, do=(a.output(a.NORMAL),))
 
     def _connection_tracking(self) -> Iterator[Flow]:
         flow, layout = self._build.flow, self._build.layout
@@ -274,6 +290,8 @@ class ConnectivityFlows:
             do=self._to_port(pod.ofport),
             goto=self._after_l2(),
         )
+        if 6 in self._families:
+            yield flow(t.SPOOF_GUARD, NORMAL, port, m.dl_src(pod.mac), m.nw_src(LINK_LOCAL), goto=t.IPV6)
         for address in pod.ips:
             if address.version not in self._families:
                 continue
@@ -282,6 +300,8 @@ class ConnectivityFlows:
                     t.ARP_SPOOF_GUARD, NORMAL, m.arp(), port, m.arp_spa(address), m.arp_sha(pod.mac),
                     goto=t.ARP_RESPONDER,
                 )  # fmt: skip
+            else:
+                yield self._advertisement(ipaddress.ip_network(address), port)
             yield flow(
                 t.SPOOF_GUARD, NORMAL, port, m.dl_src(pod.mac), m.nw_src(address),
                 goto=self._after_spoof_guard(address.version),

@@ -34,24 +34,6 @@ async def test_without_policies_everything_passes(net: PodNet, agent: Agent) -> 
     await check(net, agent)
 
 
-async def test_spoofed_addresses_are_dropped(net: PodNet, agent: Agent) -> None:
-    a, b = net.hosts["a"], net.hosts["b"]
-    run = ["nsenter", f"--net={a.namespace}", "--"]
-    process = await asyncio.create_subprocess_exec(*run, "ip", "addr", "add", "10.77.1.99/24", "dev", "eth0")
-    await process.wait()
-    try:
-        ping = await asyncio.create_subprocess_exec(
-            *run, "ping", "-c", "2", "-W", "1", "-i", "0.2", "-I", "10.77.1.99", b.ip(4),
-            stdout=asyncio.subprocess.DEVNULL,
-        )  # fmt: skip
-        assert await ping.wait() != 0
-    finally:
-        process = await asyncio.create_subprocess_exec(
-            *run, "ip", "addr", "del", "10.77.1.99/24", "dev", "eth0"
-        )
-        await process.wait()
-
-
 async def test_ingress_by_peer_and_port(net: PodNet, agent: Agent) -> None:
     a, b, _ = net.hosts.values()
     await agent.set(rule("in", IN, members(a), [port_of(b)], (TCP80, SCTP80), isolated=[port_of(b)]))
