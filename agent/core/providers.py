@@ -71,6 +71,10 @@ class EgressProvider:
     egresses: Egresses | None  # None if Egress is disabled
     local_ips: LocalEgressIPs | None = None  # likewise
 
+    def remote_ips(self) -> Mapping[IPAddress, str]:
+        """Return the assigned Egress IPs to which local Pods' traffic is tunneled, each with its Node."""
+        return {}
+
 
 class ServiceProxy(ABC):
     @abstractmethod

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Mapping
 from dataclasses import replace
 
 from antctl.api.lookup import AGENT_INFOS
-from antctl.errors import Forbidden
 from antctl.health import components
 from antctl.health.components import Component, Problem
 from antctl.health.conditions import conditions_of, silence
 from antctl.kube.client import Kube, abbreviate, name_of
 from apis.antrea.connectivity import Report, State, current_report, differing_keys
 from apis.antrea.health import CONNECTIVITY
-from client.resources import EGRESSES
 
 RESTART_AGENTS = "kubectl -n kube-system delete pods -l component=antrea-agent"
 
@@ -42,16 +40,13 @@ def check(kube: Kube, unmoved: Container[str] = ()) -> Component:
     if missing := [node for node in nodes if node not in probed]:
         summary += f"; no result for {abbreviate(missing, 2)}"
     elif unknown := {
-        f"{node} to {path.node}"
+        f"{node} to {path.egress_ip or path.node}"
         for node, report in reports.items()
         for path in report.paths
         if path.node in nodes and path.state is State.UNKNOWN
     }:
         summary += f"; no result from {abbreviate(sorted(unknown), 2)}"
-    complete = not missing and passing == len(paths)
-    if _egress_has_own_tunnel(kube, reports.values()):
-        summary, complete = f"{summary}; the tunnel for Egress is not probed", False
-    return replace(component, summary=summary, complete=complete)
+    return replace(component, summary=summary, complete=not missing and passing == len(paths))
 
 
 def _split(reports: Mapping[str, Report]) -> Component | None:
@@ -67,13 +62,3 @@ def _split(reports: Mapping[str, Report]) -> Component | None:
         remedy = f"If the restarted agents are ready, restart all at once: {RESTART_AGENTS}"
         problems.append(Problem(key, reason, remedy))
     return Component(f"Nodes differ in {' and '.join(keys)}", problems) if keys else None
-
-
-def _egress_has_own_tunnel(kube: Kube, reports: Iterable[Report]) -> bool:
-    """Return whether Egresses may use a tunnel between Nodes whose Pod traffic and probes are routed."""
-    if not any(report.modes.get("trafficEncapMode") in ("noEncap", "hybrid") for report in reports):
-        return False
-    try:
-        return bool(kube.items(EGRESSES.path(), limit="1"))
-    except Forbidden:
-        return True

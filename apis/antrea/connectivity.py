@@ -24,10 +24,11 @@ class State(enum.StrEnum):
         return self in (State.LOSSY, State.UNREACHABLE)
 
 
-class NodePath(msgspec.Struct, frozen=True, rename="camel"):
+class NodePath(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
     node: str
     ip_version: int
     state: State
+    egress_ip: str = msgspec.field(default="", name="egressIP")  # if the path is the tunnel to it
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):

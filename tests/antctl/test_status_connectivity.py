@@ -19,7 +19,7 @@ def report(peer: str, state: State = State.REACHABLE, version: str = "v1") -> Re
     return Report(version, (4,), (NodePath(peer, 4, state),))
 
 
-def status(*reports: object, age: int = 0, egresses: int = 0) -> Component:
+def status(*reports: object, age: int = 0) -> Component:
     heard = (datetime.now(UTC) - timedelta(minutes=age)).isoformat()
     infos = [
         {
@@ -29,11 +29,7 @@ def status(*reports: object, age: int = 0, egresses: int = 0) -> Component:
         }
         for n, each in enumerate(reports, 1)
     ]
-
-    def items(path: str, **_: str) -> list[object]:
-        return [{}] * egresses if path.endswith("/egresses") else infos
-
-    return connectivity.check(SimpleNamespace(items=items, linux_nodes=lambda: infos))
+    return connectivity.check(SimpleNamespace(items=lambda path: infos, linux_nodes=lambda: infos))
 
 
 def configured(peer: str, config: str) -> Report:
@@ -94,12 +90,8 @@ def test_an_agent_that_reports_no_modes_is_not_a_split() -> None:
     assert status(report("n2"), configured("n1", "tunnelType: vxlan")).state == "OK"
 
 
-@pytest.mark.parametrize(
-    ("mode", "egresses", "state"),
-    [("noEncap", 1, "Unknown"), ("hybrid", 1, "Unknown"), ("noEncap", 0, "OK"), ("encap", 1, "OK")],
-)
-def test_a_tunnel_that_only_egress_uses_is_reported_as_not_probed(mode, egresses, state) -> None:
-    reports = (configured(peer, f"trafficEncapMode: {mode}") for peer in ("n2", "n1"))
-    component = status(*reports, egresses=egresses)
-    assert component.state == state
-    assert component.summary.endswith("the tunnel for Egress is not probed") == (state == "Unknown")
+def test_an_egress_ip_without_a_result_is_named() -> None:
+    tunnel = NodePath("n2", 4, State.UNKNOWN, "192.0.2.9")
+    component = status(Report("v1", (4,), (*report("n2").paths, tunnel)), report("n1"))
+    assert component.state == "Unknown"
+    assert component.summary.endswith("2/3 sampled paths; no result from n1 to 192.0.2.9")

@@ -10,7 +10,7 @@ import os
 import socket
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 
 from client.resources import EGRESSES, GROUP_EVENTS, PODS
@@ -23,6 +23,7 @@ from tests.e2e.egress_lists import LOST, sources
 from tests.e2e.handover import TCP, TIMEOUT, UDP, MovingEgress, is_readable
 from tests.e2e.requests import run
 from tests.e2e.strictegress import assert_tools_show_the_drop
+from tests.support.connectivity import dropping, status, wait_until_all_pass
 from tests.support.kubeproxy import kube_proxy_in_lab
 from tests.support.patience import stretched
 from tests.support.podnet import inside
@@ -113,6 +114,23 @@ def check_egress(lab: Lab, enable: Callable[[], None]) -> None:
             run(egress.pods[0].netns, f"ip route replace default via {gateway}")
         assert route_mtu(egress.pods[0]) == MTU
         transfer(egress, TCP)
+
+
+def check_tunnel_is_probed(lab: Lab) -> None:
+    """With noEncap, only the Egress uses the tunnel. Node 2's firewall allows its port only to Nodes."""
+    ipv4, ipv6 = "172.31.0.152", "fd00:31::152"
+    lost = "probes are lost in the Geneve tunnel (UDP port 6081)."
+    expected = [
+        f"Pods on {node} cannot reach the Egress IP {ip} on node-1: all {family} {lost}"
+        for node, ip, family in (("node-2", ipv4, "IPv4"), ("node-3", ipv4, "IPv4"), ("node-3", ipv6, "IPv6"))
+    ]
+    with ExitStack() as firewall:
+        with MovingEgress(lab, "probed", [ipv4, ipv6]) as egress:
+            egress.create("node-1")
+            wait_until_all_pass(lab, 3, 16)
+            firewall.enter_context(dropping(lab, u2=f"ip daddr {ipv4} udp dport 6081", u3="udp dport 6081"))
+            wait_until(lambda: status(lab)[1], equals=expected, timeout=120, interval=5)
+        wait_until_all_pass(lab, 3, 12)
 
 
 def _error_of(pod: LabPod, address: str, port: int, kind: int, size: int = 1) -> int | None:

@@ -16,6 +16,7 @@ from client.resources import AGENT_INFOS
 from lab import pods
 from lab.apply import Applier
 from lab.handle import Lab
+from tests.e2e.handover import MovingEgress
 from tests.e2e.test_restarts import kill_and_wait
 from tests.support import release
 from tests.support.connectivity import dropping, probed_nodes, status, wait_until_all_pass
@@ -84,6 +85,13 @@ async def test_a_pods_packet_to_the_probe_port_is_ordinary_traffic(lab: Lab) -> 
                 sender.bind(("", PROBE_REPLY_PORT))
                 sender.sendto(b"from a Pod", (gateway, PROBE_PORT))
                 assert host.recv(100) == b"from a Pod"
+
+
+def test_nodes_probe_the_egress_ips_that_their_pods_use(lab: Lab) -> None:
+    with MovingEgress(lab, "probed", ["172.31.0.150", "fd00:31::150"]) as egress:
+        egress.create("node-1")
+        wait_until_all_pass(lab, 3, PATHS + 4)
+    wait_until_all_pass(lab, 3, PATHS)
 
 
 def test_a_nodes_flood_of_false_replies_displaces_no_reply(lab: Lab) -> None:

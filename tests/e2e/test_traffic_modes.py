@@ -271,6 +271,11 @@ def test_egress_in_no_encap_serves_old_and_new_pods_and_moves(lab: Lab) -> None:
     routedegress.check_egress(lab, lambda: configure(lab, "noEncap", no_snat=True))
 
 
+def test_status_fails_while_the_tunnel_of_an_egress_is_blocked(lab: Lab) -> None:
+    configure(lab, "noEncap")
+    routedegress.check_tunnel_is_probed(lab)
+
+
 def test_no_encap_node_without_a_tunnel_runs_and_leaves_egresses_to_others(lab: Lab) -> None:
     configure(lab, "noEncap", no_snat=True)
     routedegress.check_node_without_tunnel(lab, "UDP port 6081 is in use")

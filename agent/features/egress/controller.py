@@ -149,6 +149,16 @@ class EgressReconciler:
                 return used
         return None
 
+    def remote_ips(self) -> dict[IPAddress, str]:
+        """Return the Egress IPs to which Pods' traffic is tunneled, each with the Node in its status."""
+        return {
+            ip: egress.holder
+            for ip in self._applier.done.decision.tunnelled
+            for egress in self._resolver.by_ip.get(ip.packed, {}).values()
+            if egress.holder not in ("", self.node)
+            and egress.text not in (egress.status.cloud_refused_ips or ())
+        }
+
     def by_number(self, number: int) -> UsedEgress | None:
         return self._applier.numbered.get(number)
 

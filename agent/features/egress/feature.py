@@ -120,6 +120,9 @@ class Egress(Feature, EgressProvider):
     def _is_host_ip(self, ip: IPAddress) -> bool:
         return self.ips.egress is not None and ip in self.ips.egress.host_ips
 
+    def remote_ips(self) -> Mapping[IPAddress, str]:
+        return self.ips.egress.remote_ips() if self.ips.egress is not None else {}
+
     def switch_is_empty(self) -> None:
         self.ips.hold_back()
 

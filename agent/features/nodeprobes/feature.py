@@ -12,7 +12,7 @@ from agent.config.modes import modes
 from agent.core.context import Agent
 from agent.core.feature import Feature
 from agent.core.probing.peers import peer_addresses, sample
-from agent.core.providers import ConnectivityProvider
+from agent.core.providers import ConnectivityProvider, EgressProvider
 from agent.datapath.openflow import packetins
 from agent.datapath.pipeline.cookies import Category
 from agent.features.nodeprobes.findings import Failure, describe
@@ -20,7 +20,7 @@ from agent.features.nodeprobes.flows import probe_flows
 from agent.features.nodeprobes.history import SILENT, WINDOW
 from agent.features.nodeprobes.prober import Prober, Target
 from agent.features.nodeprobes.responders import Responders
-from agent.net.traffic import Path, path_to
+from agent.net.traffic import Path, keyed_families, path_to, tunnels_egress_replies
 from apis.antrea.connectivity import NodePath, Report, State
 from runtime import health, metrics, version
 from runtime.clustersize import period_factor
@@ -47,7 +47,9 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
         self._modes = modes(agent.settings)
         self._prober = Prober(programmer)
         self._responders = Responders(agent.kube)
-        self._sample: list[Target] = []
+        self._egress = agent.find(EgressProvider) if tunnels_egress_replies(agent.node) else None
+        self._gateways: list[Target] = []
+        self._sample: list[Target] = []  # those, and Egress IPs
         self._paths: dict[Target, Path] = {}  # those that are probed
         self.metric_collectors = [self]
         if self._enabled:
@@ -69,11 +71,28 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
             return
         ready = (node.remote(local) for node in nodes.values() if not node.not_ready)
         names = await sample(own.name, (peer.name for peer in ready if peer and not peer.unmoved))
-        self._sample = [Target(*each) for each in peer_addresses(own, (nodes[name] for name in names))]
-        self._responders.set_nodes(names)
+        self._gateways = [Target(*each) for each in peer_addresses(own, (nodes[name] for name in names))]
+        await self._update_sample()
+
+    async def _update_sample(self) -> None:
+        egress_ips = await self._choose_egress_ips()
+        self._sample = [*self._gateways, *egress_ips]
+        self._responders.set_nodes({target.node for target in self._sample})
+
+    async def _choose_egress_ips(self) -> list[Target]:
+        """Return a sample of the Egress IPs that local Pods reach through the tunnel."""
+        own, nodes, targets = self.agent.node, self.agent.nodes, {}
+        families, keyed = {ip.version for ip in own.gateway_ips}, keyed_families(own)
+        for ip, name in self._egress.remote_ips().items() if self._egress else ():
+            node = (nodes.known or {}).get(name)
+            end = nodes.tunnel_end(name) if ip.version in keyed else ip
+            if node and not node.not_ready and end and ip.version in families:
+                targets[str(ip)] = Target(name, ip, end)
+        return [targets[key] for key in await sample(own.name, targets)]
 
     async def _probe(self) -> None:
         while True:
+            await self._update_sample()
             self._paths = {target: path for target in self._sample if (path := self._path(target))}
             self._prober.start_round(self._paths)
             await asyncio.sleep(PERIOD)
@@ -83,9 +102,11 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
     def _path(self, target: Target) -> Path | None:
         """Return the path to a target, or None if no reply can be expected."""
         peer = self.agent.nodes.installed.get(target.node)
-        if peer is None or not self._responders.answers(target.node, target.gateway.version):
+        if peer is None or not self._responders.answers(target.node, target.ip.version):
             return None
-        cidr = next((cidr for cidr in peer.pod_cidrs if target.gateway in cidr), None)
+        if target.tunnel_end is not None:
+            return Path.TUNNEL
+        cidr = next((cidr for cidr in peer.pod_cidrs if target.ip in cidr), None)
         return None if cidr is None else path_to(self.agent.node, peer, cidr)
 
     def _check_for_rollbacks(self) -> None:
@@ -97,7 +118,7 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
 
     def findings(self) -> Iterable[health.Finding]:
         failures = (
-            Failure(target.node, target.gateway.version, state, path)
+            Failure(target.node, target.ip.version, state, path, _egress_ip(target))
             for target, path in self._paths.items()
             if (state := self._prober.state(target)).is_failure
         )
@@ -107,7 +128,10 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
         if not self._enabled:
             return Report(version.FULL, modes=self._modes)
         versions = tuple(ip.version for ip in self.agent.node.gateway_ips)
-        paths = (NodePath(each.node, each.gateway.version, self._prober.state(each)) for each in self._sample)
+        paths = (
+            NodePath(each.node, each.ip.version, self._prober.state(each), _egress_ip(each))
+            for each in self._sample
+        )
         return Report(version.FULL, versions, tuple(paths), self._modes)
 
     def collect(self) -> Iterable[Metric]:
@@ -117,3 +141,7 @@ class NodeProbes(Feature, ConnectivityProvider, Collector):
 
     def describe(self) -> Iterable[Metric]:
         return ()
+
+
+def _egress_ip(target: Target) -> str:
+    return "" if target.tunnel_end is None else str(target.ip)

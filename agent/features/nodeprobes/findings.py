@@ -21,23 +21,27 @@ class Failure(NamedTuple):
     ip_version: int
     state: State
     path: Path
+    egress_ip: str = ""  # if the path is the tunnel to it
 
 
 def describe(own: str, config: AgentConfig, failures: Iterable[Failure]) -> Iterator[Finding]:
     """Yield one finding for all Nodes that fail in the same way."""
-    versions: dict[tuple[str, State, Path], list[int]] = {}
+    versions: dict[tuple[str, State, Path, str], list[int]] = {}
     for each in failures:
-        versions.setdefault((each.node, each.state, each.path), []).append(each.ip_version)
-    groups: dict[tuple[State, Path, str], list[str]] = {}
-    for (node, state, path), numbers in sorted(versions.items(), key=lambda item: item[0][0]):
+        versions.setdefault((each.node, each.state, each.path, each.egress_ip), []).append(each.ip_version)
+    groups: dict[tuple[State, Path, str, str], list[str]] = {}
+    for (node, state, path, egress_ip), numbers in sorted(versions.items(), key=lambda item: item[0][0]):
         families = " and ".join(f"IPv{number}" for number in sorted(numbers))
-        groups.setdefault((state, path, families), []).append(node)
-    for (state, path, families), nodes in groups.items():
+        groups.setdefault((state, path, families, egress_ip), []).append(node)
+    for (state, path, families, egress_ip), nodes in groups.items():
         carrier, remedy = _tunnel(config) if path is Path.TUNNEL else _route(path)
+        peers = f"{f'the Egress IP {egress_ip}' if egress_ip else 'Pods'} on {', '.join(nodes)}"
+        if egress_ip:
+            remedy += f" The network must also route and allow the tunnel's packets to {egress_ip}."
         if state is State.UNREACHABLE:
-            cause = f"Pods on {own} cannot reach Pods on {', '.join(nodes)}: all"
+            cause = f"Pods on {own} cannot reach {peers}: all"
         else:
-            cause = f"Pods on {own} lose packets to or from Pods on {', '.join(nodes)}: many"
+            cause = f"Pods on {own} lose packets to or from {peers}: many"
             remedy = f"Look for a faulty or overloaded link, or a rate limit, between these Nodes. {remedy}"
         cause += f" {families} probes are lost {carrier}."
         yield Finding(CONNECTIVITY, cause, remedy, nodes=tuple(nodes))

@@ -16,12 +16,14 @@ from agent.datapath.pipeline.programmer import FlowProgrammer
 from agent.features.nodeprobes import flows
 from agent.features.nodeprobes.history import DOUBTFUL, History
 from agent.net.model import IPAddress
+from agent.net.wellknown import PROBE_IP
 from apis.antrea.connectivity import State
 
 
 class Target(NamedTuple):
     node: str
-    gateway: IPAddress
+    ip: IPAddress  # of the Node's gateway, or an Egress IP
+    tunnel_end: IPAddress | None = None  # only for an Egress IP
 
 
 class Prober:
@@ -63,14 +65,18 @@ class Prober:
             return
         self._sent = {target: history.probes for target, history in self.histories.items()}
         complete = self._programmer.has_flows and all(
-            self._send(target, target.gateway, self._routing)
-            for target, count in self._sent.items()
-            for _ in range(count)
+            self._probe(target) for target, count in self._sent.items() for _ in range(count)
         )
         if complete:
             self._send(None, self._programmer.node.gateway_ips[0], flows.TO_AGENT)
         else:
             self._unanswered[b""] = None
+
+    def _probe(self, target: Target) -> bool:
+        if target.tunnel_end is None:
+            return self._send(target, target.ip, self._routing)
+        actions = flows.tunnel_actions(self._programmer.node, target.tunnel_end)
+        return self._send(target, PROBE_IP[target.ip.version], actions)
 
     def _send(self, target: Target | None, destination: IPAddress, actions: bytes) -> bool:
         nonce = secrets.token_bytes(flows.NONCE_SIZE)
