@@ -12,9 +12,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from typing import Any
 
 from agent.features.egress.handover.copies import Copies
+from agent.net.wellknown import GOSSIP_PORT
 from client.resources import EGRESSES, EXTERNAL_IP_POOLS, GROUP_EVENTS
 from lab import apply, pods
 from lab.addressing import OUTSIDE
@@ -110,6 +112,22 @@ class MovingEgress(ExitStack):
         self.select(node)
         self.wait_at(node)
 
+    @contextmanager
+    def copying(self, old: str, new: str) -> Iterator[None]:
+        """Start a move, and hold up its first page of connections, which must fill a packet."""
+        peer, nft = f"172.31.0.{new.removeprefix('node-')}", partial(self._nft, old)
+        rule = f"ip daddr {peer} tcp sport {GOSSIP_PORT} meta length > 1400 counter drop"
+        nft(f"table ip held {{ chain pages {{ type filter hook output priority 0; {rule}; }}; }}")
+        try:
+            self.select(new)
+            wait_until(lambda: "packets 0 " not in nft("list table ip held"), timeout=120)
+            yield
+        finally:
+            nft("delete table ip held")
+
+    def _nft(self, node: str, command: str) -> str:
+        return self.lab.run_on_node(node, ["nft", command], TIMEOUT).stdout
+
     def get(self, path: str) -> Any:
         return json.loads(self.call(lambda client: client.get(path)))
 
@@ -129,10 +147,7 @@ class MovingEgress(ExitStack):
         """Wait until only this node has the addresses, and it has finished the handover."""
         wait_until(lambda: self.owners() == {node}, timeout=120)
         wait_until(lambda: self.holders() <= {node}, timeout=120)
-        wait_until(
-            lambda: "handover" not in self.lab.run_on_node(node, ["nft", "list tables"], TIMEOUT).stdout,
-            timeout=120,
-        )
+        wait_until(lambda: "handover" not in self._nft(node, "list tables"), timeout=120)
 
     def is_copied(self, standby: str, pairs: Sequence[Pair]) -> bool:
         """Return whether the standby of the only address has stored these connections."""

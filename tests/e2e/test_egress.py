@@ -319,6 +319,28 @@ def test_a_move_waits_for_an_agent_that_does_not_respond(
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.parametrize(("node", "address"), [("node-1", "172.31.0.161"), ("node-2", "172.31.0.162")])
+def test_a_move_waits_for_an_agent_that_hangs_during_the_copy(lab: Lab, node: str, address: str) -> None:
+    agent = f"{node}/antrea-agent"
+    with MovingEgress(lab, f"copy-{node}", [address]) as egress:
+        egress.create("node-1")
+        pairs = [pair for _ in range(20) for pair in egress.connect(TCP)]
+        with ExitStack() as repair:
+            with egress.copying("node-1", "node-2"):
+                lab.kill(agent, "SIGSTOP")
+                repair.callback(lab.kill, agent, "SIGCONT")
+            (warning,) = wait_until(
+                lambda: egress.warnings("HandoverDelayed") or egress.holders() - {"node-1"}, timeout=120
+            )
+            assert egress.holders() == {"node-1"}
+            assert warning.startswith(f"Node {node} ")
+            pairs += egress.connect(TCP)
+        egress.wait_at("node-2")
+        assert egress.warnings() == []
+        exchange(map(reversed, pairs))
+
+
+@pytest.mark.timeout(600)
 def test_a_cordoned_node_keeps_its_address_if_the_next_agent_hangs(lab: Lab) -> None:
     address = "172.31.0.156"
     home, successor, _ = Ring.of(NODES).walk(address)

@@ -7,8 +7,10 @@ import socket
 import subprocess
 import sys
 from collections.abc import Coroutine, Iterator
+from contextlib import closing
 from ipaddress import ip_address, ip_network
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -17,16 +19,21 @@ from msgspec.structs import replace
 
 from agent.core.nodes.objects import NodeFacts
 from agent.features.egress.handover import bindings, protocol
+from agent.features.egress.handover.coordinator import Coordinator
 from agent.features.egress.handover.copies import Copies
 from agent.features.egress.handover.guard import ResetGuard
 from agent.features.egress.handover.protocol import Binding, Request, Response, Step
 from agent.features.egress.handover.receiver import Arrival, Receiver
 from agent.features.egress.handover.sender import Departure, Sender
 from agent.features.egress.handover.standby import Snapshot, Standby
+from agent.features.egress.hostips import HostAddresses
+from agent.features.egress.inputs import Egress
 from agent.features.egress.memberlist.exchange import LARGEST
 from agent.features.egress.memberlist.sealing import OVERHEAD
-from agent.features.egress.placement import Claim, choose_standbys, place
+from agent.features.egress.placement import Claim, Placement, choose_standbys, place
 from agent.features.egress.ring import Ring
+from agent.host.netlink import Netlink
+from apis.antrea.egresses import EgressStatus
 from tests.agent.memberlist.nodes import nodes
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.nft import without_empty_table
@@ -146,6 +153,54 @@ def test_the_ip_arrives_after_a_failure(host: Namespace, peer: OldOwner, message
     (loss,) = run(receive(peer))
     assert message in loss
     assert len(in_kernel()) == imported
+
+
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("last_step", "delayed", "loss", "connections"),
+    [
+        (Step.START, True, "1 of 2 connections were not received from Node old", {binding(1), binding(2)}),
+        (Step.RELEASE, False, f"Node old, which may still have {IP}: restart its agent", {binding(1)}),
+    ],
+    ids=["during-the-copy", "after-the-copy"],
+)
+def test_an_old_agent_that_stops_for_good_is_reported_and_replaced(
+    host: Namespace, tmp_path: Path, last_step: Step, delayed: bool, loss: str, connections: set[Binding]
+) -> None:
+    """The new owner is the standby, and its copy completes a partial import."""
+    peer, steps, delays, losses = OldOwner([binding(1)], remaining=int(delayed)), [], [], []
+
+    async def request(node: str, data: bytes) -> bytes | None:
+        steps.append(msgspec.msgpack.decode(data, type=Request).step)
+        return None if steps[-1] is Step.RELEASE else await peer(node, data)
+
+    async def responds(node: str) -> bool:
+        return last_step not in steps
+
+    async def move() -> None:
+        copies = Copies(tmp_path / "copies")
+        copies.put(IP.packed, [binding(2)])
+        await copies.save()
+        gossip = SimpleNamespace(alive={"old"}, serve=lambda _: None, request=request, responds=responds)
+        status = EgressStatus(egress_node="old", egress_ip=str(IP))
+        egress = Egress("web", "", "", "", str(IP), "pool", None, status)
+        with closing(Netlink()) as netlink:
+            async with asyncio.TaskGroup() as tasks:
+                supervisor = SimpleNamespace(start=lambda name, job, on_crash: tasks.create_task(job()))
+                known, addresses = SimpleNamespace(known={"old": NODES[0]}), HostAddresses(netlink, NODE1)
+                new = Coordinator(NODE1, known, gossip, addresses, supervisor, 6081, tmp_path / "copies")
+                new.on_delay = lambda _, note: (delays.append(note), gossip.alive.clear())
+                new.on_loss = lambda _, note: losses.append(note)
+                await eventually(
+                    lambda: new.plan([egress], {"web": Placement(NODE1.name)}, {})["web"].node,
+                    equals=NODE1.name,
+                )
+                await new.restore([IP])
+                new.applied([IP])
+
+    run(move())
+    assert (len(delays), [loss in each for each in losses]) == (delayed, [True])
+    assert in_kernel() == connections
 
 
 async def stalled(peer: str, data: bytes) -> None:

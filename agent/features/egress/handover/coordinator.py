@@ -117,7 +117,8 @@ class Coordinator(Handover):
         await self._standby.run()
 
     async def restore(self, ips: Collection[IPAddress]) -> None:
-        if new := [ip for ip in ips if ip not in self._host.local and not self.has_imported(ip)]:
+        complete = {ip for ip, move in self._arrivals.items() if move.remaining == 0}
+        if new := [ip for ip in ips if ip not in self._host.local and ip not in complete]:
             if not self._has_applied:
                 await self._recover(new)
             await self._standby.restore(new, list((self._nodes.known or {}).values()))
@@ -265,8 +266,11 @@ class Coordinator(Handover):
         egress = self._egresses.get(ip)
         return not self.stopping and egress is not None and egress.holder in ("", self._node.name)
 
-    async def _wait_for_old_owner(self, peer: str, moves: Sequence[Arrival]) -> None:
-        """Wait while the old owner's agent hangs or restarts, because its kernel still serves the IPs."""
+    async def _wait_for_old_owner(self, peer: str, moves: Sequence[Arrival]) -> bool:
+        """Wait while the old owner's agent hangs or restarts, because its kernel still serves the IPs.
+
+        Return whether it responds while they can still wait.
+        """
 
         def waiting() -> list[Arrival]:
             if self.tunnels_follow_placement or peer not in self._gossip.alive:
@@ -274,13 +278,15 @@ class Coordinator(Handover):
             return [move for move in moves if move.deferred and not move.cancelled]
 
         if not waiting() or await self._gossip.responds(peer):
-            return
+            return bool(waiting())
         for move in waiting():
             self._report_delay(move.ip, f"Node {peer} does not hand {move.ip} over, so it stays where it is")
         with suppress(TimeoutError):
             async with asyncio.timeout(AWAY):  # gossip gives up earlier, unless only TCP is blocked
                 while waiting() and not await self._gossip.responds(peer):
                     await asyncio.sleep(protocol.RETRY_INTERVAL)
+                return bool(waiting())
+        return False
 
     async def _send(self, peer: str, moves: Sequence[Departure]) -> None:
         try:
@@ -291,10 +297,17 @@ class Coordinator(Handover):
 
     async def _receive(self, peer: str, moves: Sequence[Arrival]) -> None:
         receiver = Receiver(
-            self._node, peer, moves, self._gossip.request, self._guard, self._changed, self._report_loss
+            self._node,
+            peer,
+            moves,
+            self._gossip.request,
+            self._guard,
+            self._changed,
+            self._report_loss,
+            wait_for_peer=partial(self._wait_for_old_owner, peer, moves),
+            responds=self._gossip.responds,
         )
         try:
-            await self._wait_for_old_owner(peer, moves)
             await receiver.run(list((self._nodes.known or {}).values()))
         finally:
             self._running.difference_update(moves)

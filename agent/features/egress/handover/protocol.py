@@ -16,7 +16,8 @@ from msgspec import Meta, Struct
 from agent.features.egress.memberlist.messages import UNREADABLE, Port
 from agent.net.model import IPAddress
 
-COPY_TIMEOUT = 10.0  # seconds after which the new owner takes the IP without the remaining state
+COPY_TIMEOUT = 10.0  # seconds for one attempt of the new owner
+COPY_ATTEMPTS = 3  # after which it takes the IP without the remaining state
 MOVE_TIMEOUT = 15.0  # seconds for one attempt of the old owner
 RETRY_INTERVAL = 1.0  # seconds between pings to an agent that is down
 MAX_CONNECTIONS = 100_000  # for each IP
@@ -82,6 +83,10 @@ class Response(Struct):
     bindings: Annotated[list[Binding], Meta(max_length=PAGE_SIZE)] = []
     remaining: Counts = {}  # connections on further pages, by IP
     copy: Annotated[list[Binding], Meta(max_length=MAX_COPIED)] = []
+
+
+async def always_responds(peer: str) -> bool:
+    return True
 
 
 async def call(

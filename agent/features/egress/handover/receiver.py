@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from agent.core.nodes.objects import NodeFacts
@@ -45,9 +46,16 @@ class Arrival:
     remaining: int | None = None  # connections that have yet to be imported, if known
 
 
+async def _never() -> bool:
+    return False
+
+
 @dataclass
 class Receiver:
-    """Runs the arrivals from one peer. ``changed`` makes the Egress controller apply their state."""
+    """Runs the arrivals from one peer. ``changed`` makes the Egress controller apply their state.
+
+    ``wait_for_peer`` returns whether the IPs still wait for a copy, and the peer's agent can serve one.
+    """
 
     node: NodeConfig
     peer: str
@@ -57,9 +65,25 @@ class Receiver:
     changed: Callable[[], None]
     report_loss: protocol.ReportLoss
     _rejected: Counter[bytes] = field(default_factory=Counter)
+    wait_for_peer: Callable[[], Awaitable[bool]] = _never
+    responds: Callable[[str], Awaitable[bool]] = protocol.always_responds
 
     async def run(self, nodes: Sequence[NodeFacts]) -> None:
         """Import the connections. The IPs are assigned afterwards, even if that fails."""
+        try:
+            await self.wait_for_peer()
+            reason = await self._attempt(nodes)
+            for _ in range(1, protocol.COPY_ATTEMPTS):  # either agent may have hung
+                if not reason or not await self.wait_for_peer():
+                    break
+                reason = await self._attempt(nodes)
+        finally:
+            self._assign(self.moves)
+        if reason:
+            await self._report(reason)
+
+    async def _attempt(self, nodes: Sequence[NodeFacts]) -> str:
+        """Run the handover from its start. Return why it has failed, or an empty string."""
         try:
             async with asyncio.timeout(protocol.COPY_TIMEOUT) as timeout:
                 first = await self._call(Step.START)
@@ -69,16 +93,16 @@ class Receiver:
                     async with self.guard.protect([move.ip for move in self.moves]):
                         await self._transfer(first, await asyncio.to_thread(Scope, nodes), timeout)
         except TimeoutError:
-            self._report(f"the handover did not finish within {protocol.COPY_TIMEOUT:g} s")
+            return f"the handover did not finish within {protocol.COPY_TIMEOUT:g} s"
         except (HandoverError, OSError) as error:
-            self._report(str(error))
-        finally:
-            self._assign(self.moves)
+            return str(error)
+        return ""
 
     async def _transfer(self, first: Response, scope: Scope, timeout: asyncio.Timeout) -> None:
         await bindings.flush([move.ip.packed for move in self._active if move.deferred])
+        self._rejected.clear()
         for move in self.moves:
-            move.flushed = True
+            move.flushed, move.received = True, 0
         await self._import_pages(first, scope)
         await self._import_pages(await self._call(Step.UPDATE), scope)
         timeout.reschedule(asyncio.get_running_loop().time() + protocol.COPY_TIMEOUT)
@@ -88,7 +112,8 @@ class Receiver:
         # Connections can start on the old owner until it has released the IPs.
         for step in (Step.UPDATE, Step.RELEASE):
             await self._import_pages(await self._call(step), scope)
-        await self._call(Step.FINISH)
+        with suppress(HandoverError):  # a drained Node's agent may exit before it responds
+            await self._call(Step.FINISH)
 
     @property
     def _active(self) -> list[Arrival]:
@@ -129,7 +154,8 @@ class Receiver:
             move.deferred = False
         self.changed()
 
-    def _report(self, reason: str) -> None:
+    async def _report(self, reason: str) -> None:
+        copied = []
         for move in self._active:
             if move.remaining is None:
                 self.report_loss(move.ip, f"No connections were received from Node {self.peer}: {reason}")
@@ -137,4 +163,11 @@ class Receiver:
                 summary = f"{lost} of {move.received + move.remaining} connections were not received"
                 self.report_loss(move.ip, f"{summary} from Node {self.peer}: {reason}")
             else:
-                logger.warning("Failed to finish the handover of %s after the copy: %s", move.ip, reason)
+                copied.append(move.ip)
+        hangs = bool(copied) and not await self.responds(self.peer)  # otherwise it reports any loss itself
+        for ip in copied:
+            if hangs:
+                summary = f"The latest connections were not received from Node {self.peer}"
+                self.report_loss(ip, f"{summary}, which may still have {ip}: restart its agent")
+            else:
+                logger.warning("Failed to finish the handover of %s after the copy: %s", ip, reason)

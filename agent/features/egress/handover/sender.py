@@ -51,10 +51,6 @@ def _progress(binding: Binding) -> tuple[int, int, int]:
     return binding.egress_port, binding.tcp_state, binding.status & bindings.SEEN_REPLY
 
 
-async def _always_responds(peer: str) -> bool:
-    return True
-
-
 @dataclass
 class Sender:
     """Runs departures. ``changed`` makes the Egress controller apply their state.
@@ -67,7 +63,7 @@ class Sender:
     changed: Callable[[], None]
     report_loss: protocol.ReportLoss
     bgp: bool
-    responds: Callable[[str], Awaitable[bool]] = _always_responds
+    responds: Callable[[str], Awaitable[bool]] = protocol.always_responds
     may_keep: Callable[[IPAddress], bool] = lambda ip: False
     report_delay: Callable[[IPAddress, str], None] = lambda ip, message: None
 
