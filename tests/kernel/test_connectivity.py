@@ -50,6 +50,14 @@ def test_gre_carries_an_ipv6_egress_over_ipv4(cluster: Cluster, encryption: str)
             egress.move_to("node-2")
 
 
+@pytest.mark.parametrize("tunnel", ["geneve", "gre"])
+def test_probes_return_from_egress_ips(cluster: Cluster, tunnel: str) -> None:
+    cluster.configure(**SETTINGS["routed"], tunnelType=tunnel)
+    with MovingEgress(cluster.lab, f"probed-{tunnel}", ["172.31.0.151", "fd00:31::151"]) as egress:
+        egress.create("node-1")
+        wait_until_all_pass(cluster.lab, 2, 6)
+
+
 def test_status_names_the_blocked_wireguard_port(cluster: Cluster) -> None:
     cluster.configure(**SETTINGS["wireguard"])
     with dropping(cluster.lab, u1="udp dport 51820"):
