@@ -45,6 +45,10 @@ class UserspaceTableWithSCTP(UserspaceTable):
         return len(entries) - len(others) + await super().delete(others)
 
     async def mark_ended(self, entries: Sequence[Entry]) -> None:
+        self._programmer.restoration.note_ended(
+            (each.zone, each.protocol, each.source, each.source_port, each.destination, each.port)
+            for each in entries
+        )
         await super().mark_ended(await self._delete_flows(entries))
 
     async def _delete_flows(self, entries: Sequence[Entry]) -> list[Entry]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import ipaddress
 import re
 import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass, field, replace
 
 from agent.datapath.openflow.codec import actions as a
@@ -30,6 +30,8 @@ _LINE = re.compile(
 _EXTRA = re.compile(r",(mark|labels)=(0x[0-9a-f]+|\d+)")
 _STATE = re.compile(r"state=(\w+)")
 _OVER = frozenset({"TIME_WAIT", "LAST_ACK", "CLOSING", "FIN_WAIT_1", "FIN_WAIT_2"})
+
+Key = tuple[int, int, bytes, int, bytes, int]  # zone, protocol, source and port, destination and port
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +121,19 @@ def parse(dump: str, known: Iterable[Connection] = (), *, any_state: bool = Fals
         except ValueError:
             continue
     return found
+
+
+def with_ended(connections: list[Connection], ended: Set[Key]) -> list[Connection]:
+    """Return the connections, with ENDED_MARK on those that have one of these keys."""
+
+    def marked(each: Connection) -> Connection:
+        protocol = f.PROTO_TCP if each.protocol == "tcp" else f.PROTO_UDP
+        if (each.zone, protocol, each.src.packed, each.sport, each.dst.packed, each.dport) not in ended:
+            return each
+        mark = each.mark | ENDED_MARK.mask
+        return replace(each, mark=mark, line=f"{each.line},mark={mark}")  # ``parse`` takes the last mark
+
+    return list(map(marked, connections)) if ended else connections
 
 
 _TO, _FROM = bytes.fromhex("020000000002"), bytes.fromhex("020000000001")

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import enum
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 
 from agent.datapath.openflow.connection import Connection, OpenFlowError
@@ -51,6 +51,11 @@ class Restoration:
         self._resumed = False  # until then, the file holds the previous agent's snapshot
         self._hooks: dict[Moment, list[tuple[str, Hook]]] = {moment: [] for moment in Moment}
         self._snapshot: list[conntrack.Connection] = []
+        # Connections that were ended since the last snapshot, and before it, perhaps during its dump.
+        self._ended: set[conntrack.Key] = set()
+        self._ended_earlier: set[conntrack.Key] = set()
+        self._unsaved = asyncio.Event()  # the file lacks some of them
+        self._saving = asyncio.Lock()
         self._listed = 0  # connections in the last dump, also those that are not kept
         self._task: asyncio.Task[None] | None = None
         self.restored = 0  # connections put back by the last restoration
@@ -105,7 +110,7 @@ class Restoration:
             log.error("TCP connections may hang after a restart of vswitchd: %s", error)
 
     async def _restore_connections(self, connection: Connection) -> None:
-        snapshot = self._snapshot
+        snapshot = await self._restorable()
         self.restored = 0
         try:
             for start in range(0, len(snapshot), BLOCK):
@@ -122,11 +127,27 @@ class Restoration:
 
     # --- snapshots ---
 
+    def note_ended(self, keys: Iterable[conntrack.Key]) -> None:
+        """Keep the snapshot from reviving these connections. Call it before they get their mark."""
+        for key in keys:
+            self._ended.add(key)
+            self._unsaved.set()
+
+    async def _restorable(self) -> list[conntrack.Connection]:
+        if ended := self._ended | self._ended_earlier:
+            return await asyncio.to_thread(conntrack.with_ended, self._snapshot, ended)
+        return self._snapshot
+
+    async def _save(self) -> None:
+        if self._file is not None and self._resumed:
+            async with self._saving:
+                await asyncio.to_thread(self._file.save, await self._restorable())
+
     async def start_snapshots(self) -> None:
         """Start periodic conntrack snapshots on the userspace datapath."""
         if self._socket is not None and self._task is None:
             await self.configure()
-            self._task = asyncio.create_task(self._snapshots(), name="conntrack-snapshots")
+            self._task = asyncio.create_task(self._keep_current(), name="conntrack-snapshots")
 
     async def pause_snapshots(self) -> None:
         """Stop taking snapshots after a disconnect, keeping the last one for restoration."""
@@ -136,6 +157,13 @@ class Restoration:
             await asyncio.gather(task, return_exceptions=True)
 
     stop = pause_snapshots
+
+    async def _keep_current(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._snapshots(), name="dump conntrack")
+            while await self._unsaved.wait():
+                self._unsaved.clear()
+                await self._save()
 
     async def _snapshots(self) -> None:
         loop = asyncio.get_running_loop()
@@ -159,6 +187,6 @@ class Restoration:
             self._snapshot = await asyncio.to_thread(conntrack.parse, dump, self._snapshot)
         else:
             self._snapshot = conntrack.parse(dump, self._snapshot)
-        if self._file is not None:
-            await asyncio.to_thread(self._file.save, self._snapshot)
+        self._ended_earlier, self._ended = self._ended, set()
+        await self._save()
         return len(self._snapshot)

@@ -174,12 +174,15 @@ class Realization:
     def of(self, policy: str) -> Mapping[str, NodeReport]:
         return self._reports.get(policy, {})
 
-    def summary(self, policy: str, span: frozenset[str], generation: int) -> Summary:
+    def summary(
+        self, policy: str, span: frozenset[str], generation: int, late: frozenset[str] = frozenset()
+    ) -> Summary:
+        """Count the reports for a generation. The Nodes in ``late`` do not count as having realized it."""
         reports = self._reports.get(policy, {})
         current = failed = 0
         for node in span:
             report = reports.get(node)
             if report is not None and report.generation == generation:
                 failed += report.failed
-                current += not report.failed
+                current += not (report.failed or node in late)
         return Summary(len(span), current, failed)

@@ -58,6 +58,7 @@ class AntreaPolicy(Feature):
             policies.realization,
             controller.settings.stretches_policies,
             controller.settings.gates.enabled("Multicluster"),
+            controller.checkpoints.is_overdue,
         )
         policies.realization.reported = self.outcomes.reported
         controller.published.append(self.outcomes.published)
@@ -160,4 +161,8 @@ class AntreaPolicy(Feature):
         )
 
     def leader_tasks(self) -> Mapping[str, Work]:
-        return {"built-in-tiers": self._built_in.maintain, "statuses": self._statuses.run}
+        return {
+            "built-in-tiers": self._built_in.maintain,
+            "statuses": self._statuses.run,
+            "quarantine-status": self.outcomes.recheck.run,
+        }

@@ -3,11 +3,14 @@
 A policy's status counts the Nodes that have realized its current generation. A policy applied to a Group with
 Pods in other Namespaces is reported as not realizable. Policies of policy.networking.k8s.io have only
 conditions. A group's status reports whether its members are computed.
+
+A label changes no generation, but it starts a quarantine. So a policy that ends connections does not count a
+Node that is late in confirming changes of Pods. For all policies, each outage would cause too many writes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from apis.antrea.groups import Group, GroupStatus
@@ -33,8 +36,10 @@ from controller.core.status.writer import Statuses, Target, condition
 from controller.features.antreapolicy.status.clustersets import waiting
 from controller.features.antreapolicy.status.peers import mixed_peers
 from controller.features.antreapolicy.status.staging import invalid_open_connections, staged
+from runtime.workqueue import ReconcileLoop
 
 LONGEST: Final = 256  # characters of a message that names nodes
+RECHECK: Final = 3.0  # seconds between checks for such Nodes
 _NESTED: Final = (
     "The childGroups of this {kind} must not have childGroups of their own. Its members cannot be computed "
     "and it is not realized: fix its definition, or the definition of one of its childGroups."
@@ -66,7 +71,11 @@ class Outcomes:
         realization: Realization,
         stretched: bool = False,
         multicluster: bool = False,
+        is_overdue: Callable[[str], bool] = lambda _: False,
     ) -> None:
+        self._is_overdue = is_overdue
+        self._ending: set[str] = set()  # uids of the enforced policies that end connections
+        self.recheck = ReconcileLoop("quarantine-status", self._recheck, resync=RECHECK)
         self._multicluster = multicluster
         self._stretched = stretched
         self._statuses = statuses
@@ -95,7 +104,9 @@ class Outcomes:
     def _seen(
         self, target: Target, policy: AntreaPolicy | ClusterPolicy | None, fault: MalformedObject | None
     ) -> None:
-        self._objects.pop(self._uids.pop(target, ""), None)  # the policy may have been recreated
+        previous = self._uids.pop(target, "")  # the policy may have been recreated
+        self._objects.pop(previous, None)
+        self._ending.discard(previous)
         if policy is None:
             self._statuses.forget(target)
             return
@@ -104,6 +115,8 @@ class Outcomes:
         if isinstance(policy, AntreaPolicy):
             found = [waiting(policy, self._stretched, self._multicluster), mixed_peers(policy), *found]
         self._uids[target] = meta.uid
+        if meta.ends_connections and not meta.staged:
+            self._ending.add(meta.uid)
         self._objects[meta.uid] = _Object(target, meta.staged, tuple(filter(None, found)), fault)
         self._statuses.seen(target, policy.status, meta.resource_version)
         self.reported(meta.uid)  # another client may have written the status
@@ -122,11 +135,16 @@ class Outcomes:
         if known is not None and uid in self._records:
             self._statuses.due(known.target, lambda: self._policy_status(uid))
 
+    async def _recheck(self) -> None:
+        for uid in self._ending:
+            self.reported(uid)
+
     def _policy_status(self, uid: str) -> PolicyStatus | Status | None:
         record, known = self._records.get(uid), self._objects.get(uid)
         if record is None or known is None or known.staged != (record.generation < 0):
             return None  # deleted, or requeued when its next record is published
-        summary = self._realization.summary(uid, record.span, record.generation)
+        late = frozenset(filter(self._is_overdue, record.span if uid in self._ending else ()))
+        summary = self._realization.summary(uid, record.span, record.generation, late)
         others, generation = known.remarks, abs(record.generation)  # negative while staged
         is_antrea = record.source.type in ("AntreaClusterNetworkPolicy", "AntreaNetworkPolicy")
         if known.fault is not None:
