@@ -47,7 +47,7 @@ class HostRules:
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
-        self.table = Table(TABLE)
+        self.table = Table(TABLE, "tunnel packets that Pods forge" if guard_chains(config) else "")
         self.track_tunnels = True  # until the host's firewall is known to accept untracked packets
         self._complaint = ""
         self._known = False  # whether the table has been set

@@ -18,6 +18,7 @@ from typing import ClassVar, Protocol
 
 from agent.host.nft_drops import PREFIX
 from runtime import subprocesses
+from runtime.health import Finding, Incident, Severity
 
 TIMEOUT = 10.0  # seconds
 COPY_SUFFIX = "-protected"  # see ``nft_protection``
@@ -74,8 +75,13 @@ class Table:
     # Gets a table's name before its counters are deleted. Set for the whole process by the feature Drops.
     before_deletion: ClassVar[Callable[[str], Awaitable[None]] | None] = None
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, guards_against: str = "") -> None:
+        """``guards_against`` names the packets that pass without the table. If it is set, ``gaps`` reports
+        each change that another process makes.
+        """
         self.name = name
+        self.gaps = Incident()
+        self._guards_against = guards_against
         self.writers: list[int] = []  # netlink ports of ``protection`` during the current changes
         self._runs = 0  # successful runs of nft whose events are not yet judged
         self._changing = 0
@@ -207,7 +213,10 @@ class Table:
         makers, runs = self._makers.difference(self.writers), self._runs
         self._makers, self._runs = set(), 0
         self.writers.clear()
-        self.foreign_changes += len(makers - {UNKNOWN_PORT}) > runs
+        if len(makers - {UNKNOWN_PORT}) > runs:
+            self.foreign_changes += 1
+            if self._guards_against and not self.protection:
+                self.gaps.report(_gap(self.name, self._guards_against))
         if len(makers) > runs or UNKNOWN_PORT in makers:
             self._disturbed = True
             self._disturbances += 1
@@ -216,6 +225,16 @@ class Table:
     async def _list(self) -> bytes:
         """Return the table's listing without counters; empty if the table does not exist."""
         return await _run("", "--stateless", "list", "table", *self.name.split())
+
+
+def _gap(table: str, packets: str) -> Finding:
+    return Finding(
+        "tunnel-guard-gap",
+        f"Another program has deleted or changed the nftables table {table}. Until the agent restored it, "
+        f"{packets} could pass.",
+        "Make the firewall delete only its own tables, or set protectNFTables: true in antrea-agent.conf.",
+        Severity.WARNING,
+    )
 
 
 async def _exists(table: str) -> bool:

@@ -10,7 +10,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from client.resources import EGRESSES
+from client.resources import CLUSTER_POLICIES, EGRESSES
 from lab.nodes import sctp
 from tests.e2e.connections import (
     END,
@@ -28,7 +28,7 @@ from tests.e2e.connections import (
 )
 from tests.e2e.handover import TCP, TIMEOUT, UDP, document, is_readable, selecting
 from tests.e2e.test_restarts import kill_and_wait, wait_until_connections_are_known
-from tests.support.lab import running_lab
+from tests.support.lab import agent_get, running_lab
 from tests.support.podnet import inside
 from tests.support.ports import fresh_port
 from tests.support.waiting import wait_until
@@ -303,6 +303,23 @@ def test_quarantine_ends_the_connections_that_it_denies_and_no_others(cluster):
     exchange(datagrams + kept)
 
 
+def test_a_quarantine_is_not_realized_while_its_node_has_not_confirmed_a_label(cluster):
+    first, second = cluster.add_pods(first="node-1", second="node-1")
+    cluster.label(first, waiting="true")
+    deny = {"appliedTo": [{"podSelector": {"matchLabels": {"waiting": "true"}}}], "priority": 1}
+    cluster.policy("ClusterNetworkPolicy", "waiting", END, **deny, ingress=[{"action": "Drop"}])
+
+    def status():
+        found = cluster.get(CLUSTER_POLICIES.path("waiting")).get("status", {})
+        return found.get("phase"), found.get("currentNodesRealized", 0)
+
+    wait_until(status, equals=("Realized", 1))
+    with cluster.without_agent("node-1"):
+        cluster.label(second, waiting="true")
+        wait_until(status, equals=("Realizing", 0))
+    wait_until(status, equals=("Realized", 1))
+
+
 def test_kubernetes_policy_ends_only_the_connections_in_its_direction(cluster):
     server, peer = cluster.add_pods(server="node-1", peer="node-2")
     ends = list(itertools.product((0, 1), (TCP, UDP)))
@@ -315,6 +332,16 @@ def test_kubernetes_policy_ends_only_the_connections_in_its_direction(cluster):
 
     assert_ended(inbound)
     exchange(outbound)
+
+
+def test_a_firewall_flush_is_reported_on_a_node_without_policies(cluster):
+    def is_reported():
+        return "tunnel-guard-gap" in agent_get(cluster.lab, "node-2", "/metrics")
+
+    assert not is_reported()
+    cluster.lab.run_on_node("node-2", ["nft", "delete table inet antrea"])
+    wait_until(is_reported)
+    wait_until(lambda: "antrea\n" in cluster.lab.run_on_node("node-2", ["nft", "list tables"]).stdout)
 
 
 def test_restored_entries_of_the_userspace_datapath_stay_valid_or_ended(cluster):

@@ -56,7 +56,7 @@ class Encryption(Feature):
         agent.nodes.on_change(self._follow_addresses)
 
     def findings(self) -> list[Finding]:
-        return self.status.findings()
+        return self.status.findings() + self._guard.table.gaps.findings()
 
     async def restore(self) -> None:
         """Install the nftables rules that drop unencrypted traffic, before any tunnel flow is installed.

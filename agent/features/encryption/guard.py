@@ -163,7 +163,7 @@ class Guard:
     """Maintains the nftables table that drops unencrypted traffic. Persists its inputs in ``directory``."""
 
     def __init__(self, tunnels: Tunnels, unencrypted: Unencrypted, gateway: str, directory: Path) -> None:
-        self.table = Table(TABLE)
+        self.table = Table(TABLE, "unencrypted Pod traffic")
         self._cidrs = PodCIDRs(directory / "encrypted-cidrs.json")
         self._addresses = NodeAddresses(directory / "nodes-in-pod-ranges.json")
         self._ruleset = functools.partial(ruleset, tunnels, unencrypted, gateway)

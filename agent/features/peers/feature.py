@@ -12,6 +12,7 @@ from agent.features.peers.masquerading import MasqueradedConnections
 from agent.features.peers.released import ReleasedPodCIDRs
 from agent.host import hostrules
 from runtime import log
+from runtime.health import Finding
 from runtime.tasks import OnCrash, Supervisor
 from runtime.timeouts import wait_for
 
@@ -37,6 +38,9 @@ class Peers(Feature):
             restoration.on(Moment.BEFORE_FLOWS, "the tunnels' way out", underlay.restore)
             if agent.needs_underlay:
                 agent.api.api.health.add("tunnel", lambda: underlay.problem, live=False)
+
+    def findings(self) -> list[Finding]:
+        return self.agent.nodes.host_rules.table.gaps.findings()
 
     async def restore(self) -> None:
         if self.agent.underlay is not None:

@@ -17,6 +17,7 @@ from agent.features.encryption import feature, guard
 from agent.features.encryption.feature import Encryption
 from agent.host.netlink import Netlink
 from client.watch import WatchFrame
+from runtime import health
 from tests.agent.nodes.test_controller import controller, event
 from tests.agent.pipeline.nodes import NODE1
 from tests.support.ovs import Namespace, unique
@@ -53,11 +54,13 @@ async def guarding(host: Namespace, directory: Path) -> AsyncIterator[NodeContro
     agent: Any = SimpleNamespace(settings=settings, node=NODE1, conditions=[], host=netlink, nodes=nodes)
     await nodes.list_finished()
     await nodes.events([event("other", FIRST)])
-    running = asyncio.create_task(Keyless(agent)._guard_loop.run())
+    encryption = Keyless(agent)
+    running = asyncio.create_task(encryption._guard_loop.run())
     try:
         await netlink.watch.start()
         await eventually(lambda: FIRST in rules(host), timeout=15)
-        yield nodes
+        with health.reporting(encryption.findings):
+            yield nodes
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
@@ -75,8 +78,10 @@ async def test_a_new_node_is_guarded_at_once_and_flushed_rules_come_back(
     async with guarding(host, tmp_path) as nodes:
         await nodes.events([event("new", SECOND)])
         await eventually(lambda: SECOND in rules(host), timeout=15)
+        assert "unencrypted Pod traffic could pass" not in str(health.findings())
         host.run("nft", "flush", "ruleset")
         await eventually(lambda: SECOND in rules(host), timeout=15)
+        assert "unencrypted Pod traffic could pass" in str(health.findings())
 
 
 async def test_the_pods_of_a_node_that_has_left_are_forgotten_without_another_event(
