@@ -34,8 +34,8 @@ class _Change:
 class PoolWriter:
     """Has no task of its own: the caller that holds a pool's lock writes for all that wait."""
 
-    def __init__(self, client: RestClient) -> None:
-        self._client = client
+    def __init__(self, client: RestClient, node: str = "") -> None:
+        self._client, self._node = client, node
         self._locks = KeyedLocks()
         self._pending: dict[_Change, str] = {}  # with the pool's name
         self._disjoint: TTLCache[str, Spec] = TTLCache(1024, 3600.0)  # pools without an overlap, by UID
@@ -73,7 +73,7 @@ class PoolWriter:
         other, so it never allocates a shared address.
         """
         pool = await read_pool(self._client, name)
-        allocations = Allocations(pool)
+        allocations = Allocations(pool, self._node)
         if self._disjoint.get(pool.metadata.uid) != pool.spec:
             await asyncio.to_thread(allocations.exclude_overlaps, await list_pools(self._client))
             if not allocations.overlaps:

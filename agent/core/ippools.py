@@ -127,7 +127,7 @@ class PoolAllocator:
     ) -> None:
         """``is_in_use`` returns whether a sandbox that an earlier agent served may still exist."""
         self._client, self._node, self._is_in_use = client, node, is_in_use
-        self._writer = PoolWriter(client)
+        self._writer = PoolWriter(client, node)
         self._pools: dict[tuple[str, str], set[str]] = {}  # by container ID and interface name
         self._listed = False  # whether that includes the previous agent's allocations
         self._served: set[tuple[str, str]] = set()  # the keys of this agent's own allocations

@@ -6,7 +6,7 @@ import ipaddress
 import math
 import socket
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -135,11 +135,38 @@ def parse_limit(text: str) -> int:
     return int(text)
 
 
+def _by_address(entries: Sequence[Allocation], family: int, node: str) -> dict[int, Allocation]:
+    """Index the entries in their order. Malformed and repeated ones get negative keys, because an agent may
+    not drop another Node's entry.
+
+    An agent can insert an entry anywhere, but cannot name another Node in it. So an address belongs to the
+    reader's own Pod, then to another Pod, and only then to a reservation.
+    """
+
+    def rank(entry: Allocation) -> int:
+        pod = entry.owner.pod
+        return 0 if pod is None else 2 if node and pod.node_name == node else 1
+
+    keys: list[int] = []
+    holders: dict[int, int] = {}  # the index of each address's entry
+    for index, entry in enumerate(entries):
+        keys.append(~index)
+        try:
+            number = int.from_bytes(socket.inet_pton(family, entry.ip_address))
+        except (OSError, ValueError):
+            continue
+        if number not in holders or rank(entry) > rank(entries[holders[number]]):
+            holders[number] = index
+    for number, index in holders.items():
+        keys[index] = number
+    return dict(zip(keys, entries, strict=True))
+
+
 class Allocations:
     """An editable copy of a pool's status. Addresses are integers, because a pool has thousands."""
 
-    def __init__(self, pool: IPPool) -> None:
-        """Raises PoolError if the pool's subnet is invalid."""
+    def __init__(self, pool: IPPool, node: str = "") -> None:
+        """``node`` is the reader's Node, if it is an agent. Raises PoolError if the subnet is invalid."""
         self.pool, self.name = pool, pool.metadata.name
         subnet = pool.spec.subnet_info
         try:
@@ -148,14 +175,7 @@ class Allocations:
         except ValueError as error:
             raise PoolError(f"IPPool {self.name} has an invalid subnetInfo: {error}") from None
         family = socket.AF_INET if network.version == 4 else socket.AF_INET6
-        # Malformed and repeated entries get negative keys. An agent may not drop another Node's entry.
-        self.entries: dict[int, Allocation] = {}
-        for position, entry in enumerate(pool.status.ip_addresses, 1):
-            try:
-                number = int.from_bytes(socket.inet_pton(family, entry.ip_address))
-            except (OSError, ValueError):
-                number = -position
-            self.entries[-position if number in self.entries else number] = entry
+        self.entries = _by_address(pool.status.ip_addresses, family, node)
         self._released: dict[int, str] = {}  # oldest first; some may be allocated again
         for text in (pool.status.released_ips or ())[-MAX_RELEASED:]:
             with suppress(OSError, ValueError):

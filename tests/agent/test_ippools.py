@@ -460,3 +460,28 @@ async def test_full_pool_names_the_stateful_set_that_keeps_reservations_of_an_ol
         await eventually(causes, equals=[])
     finally:
         await stop(task)
+
+
+@pytest.mark.daemons
+@pytest.mark.parametrize(
+    ("name", "prefix", "forged"),
+    [
+        ("forged-pod", "10.201.0", {"pod": {"name": "thief", "containerID": "thief", "nodeName": "c"}}),
+        ("forged-replica", "10.202.0", {"statefulSet": {"namespace": "default", "name": "db", "index": 0}}),
+    ],
+)
+async def test_an_entry_that_another_node_inserts_does_not_take_an_address(
+    cluster: Cluster, name: str, prefix: str, forged: dict[str, Any]
+) -> None:
+    await cluster.plane.create(ip_pool(name, f"{prefix}.1", 9, f"{prefix}.254/24"))
+    a, b, path = PoolAllocator(cluster.agent, "a"), PoolAllocator(cluster.agent, "b"), IP_POOLS.path(name)
+    address = await a.allocate(name, owner("web"))
+    entries = json.loads(await cluster.agent.get(path))["status"]["ipAddresses"]
+    entries.insert(0, {"ipAddress": str(address.ip), "owner": forged})
+    await cluster.agent.patch(f"{path}/status", {"status": {"ipAddresses": entries}})
+
+    other = await b.allocate(name, owner("db-0"), replica=StatefulSetOwner("default", "db", 0))
+    assert other.ip != address.ip
+    assert await a.allocate(name, owner("web")) == address
+    await a.release(owner("web"))
+    assert "web" not in (await cluster.holders(name)).values()
