@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     import aiohttp
 
 TOKEN_RELOAD_SECONDS = 60.0  # kubelet renews projected tokens long before they expire
+MAX_AGENT_RESPONSE = 256 << 20  # bytes; a dump of a million flows fits
 
 
 class RenewableCredentials(ABC):
@@ -31,6 +32,11 @@ class RenewableCredentials(ABC):
     @abstractmethod
     def reject(self, authorization: str | None) -> None:
         """Drop the cached credentials if they are the ones that gave this Authorization header."""
+
+
+def too_large(limit: int) -> str:
+    """Return the reason for refusing a response of more than ``limit`` bytes."""
+    return f"the response exceeds {limit / 2**20:g} MiB: ask for less, or check the Node that sends it"
 
 
 def checked_token(text: str, source: str) -> str:
@@ -102,6 +108,7 @@ class Endpoint:
     acting_as: tuple[tuple[str, str], ...] = ()
     proxy: str | None = None
     session: Callable[[], aiohttp.ClientSession] | None = None  # for other programs that bring their own pool
+    max_response: int | None = None  # bytes of a body that is read into memory, if the server is not trusted
 
     def __post_init__(self) -> None:
         self.url = self.url.rstrip("/")

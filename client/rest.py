@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 import aiohttp
 import msgspec
 
-from client.endpoint import Endpoint
+from client.endpoint import Endpoint, too_large
 from client.errors import ApiError, ConnectionFailed, Silent
 from runtime.loopclock import loop_time
 
@@ -129,7 +129,7 @@ class RestClient:
             async with self._open(
                 method, path, query, data, content_type, accept, timeout, headers
             ) as response:
-                payload = await response.read()
+                payload = await _read(response, self.endpoint.max_response)
                 if response.status >= 400:
                     raise ApiError.from_body(
                         response.status, response.reason or "", payload, str(response.url)
@@ -264,6 +264,17 @@ class RestClient:
 
     async def delete(self, path: str, body: object = None) -> bytes:
         return (await self.request("DELETE", path, body=body)).body
+
+
+async def _read(response: aiohttp.ClientResponse, limit: int | None) -> bytes:
+    if limit is None:
+        return await response.read()
+    body = bytearray()
+    async for piece in response.content.iter_any():
+        body += piece
+        if len(body) > limit:
+            raise aiohttp.ClientPayloadError(too_large(limit))
+    return bytes(body)
 
 
 def _text(value: str | int | bool) -> str:

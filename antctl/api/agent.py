@@ -55,7 +55,7 @@ def endpoint(
     session: Session, name: str, info: dict[str, Any], node: dict[str, Any], insecure: bool = False
 ) -> Endpoint:
     """Return an agent's address and expected certificate, without credentials. Raises CommandError."""
-    from client.endpoint import Endpoint, tls_context
+    from client.endpoint import MAX_AGENT_RESPONSE, Endpoint, tls_context
 
     check_ready(info, name)
     url = url_at(node, info.get("apiPort") or PORT)
@@ -73,7 +73,7 @@ def endpoint(
                 f"the apiCABundle in AntreaAgentInfo of Node {name} is no certificate: {error}; "
                 "try --insecure"
             ) from error
-    return Endpoint(url, tls, SERVER_NAME, proxy=session.endpoint().proxy)
+    return Endpoint(url, tls, SERVER_NAME, proxy=session.endpoint().proxy, max_response=MAX_AGENT_RESPONSE)
 
 
 def tokens(session: Session) -> ShortLivedToken:

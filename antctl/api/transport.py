@@ -9,7 +9,7 @@ import os
 import ssl
 import sys
 import time
-from collections.abc import Awaitable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import SplitResult, urlencode, urlsplit
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from client.endpoint import Endpoint
 
 USER_AGENT = "antctl"
+MAX_FILE = 4 << 30  # bytes of a download, which comes from a Node even if kube-apiserver relays it
 _PIECE = 1 << 18
 
 
@@ -88,8 +89,12 @@ def exchange(
         endpoint.note_response(response.status, dict(headers))
         if sink is not None and response.status < 400:
             payload = b""
-            while piece := response.read(_PIECE):
+            for piece in _pieces(response, MAX_FILE):
                 _write(sink, piece)
+        elif endpoint.max_response is not None:
+            payload = b"".join(_pieces(response, endpoint.max_response))
+            if response.length:
+                raise http.client.IncompleteRead(payload, response.length)
         else:
             payload = response.read()
     except (OSError, http.client.HTTPException) as error:
@@ -100,6 +105,18 @@ def exchange(
         spent = (time.monotonic() - started) * 1000
         print(f"{method} {url} {response.status} in {spent:.0f} ms, {len(payload)} bytes", file=sys.stderr)
     return Answer(response.status, payload, response.headers.get("Content-Type", ""))
+
+
+def _pieces(response: http.client.HTTPResponse, limit: int) -> Iterator[bytes]:
+    """Yield a body of up to ``limit`` bytes. Raises HTTPException and OSError."""
+    from client.endpoint import too_large
+
+    size = 0
+    while piece := response.read1(_PIECE):  # ``read`` has no bound for a chunk with a negative length
+        size += len(piece)
+        if size > limit:
+            raise http.client.HTTPException(too_large(limit))
+        yield piece
 
 
 def _send(

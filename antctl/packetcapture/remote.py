@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 import msgspec
 
 from antctl.api.session import Session, refusal, resolve_kubeconfig
-from antctl.api.transport import Answer, TransportError
+from antctl.api.transport import MAX_FILE, Answer, TransportError
 from antctl.errors import CommandError, Forbidden
 from apis import pcapng
 from apis.antrea.packetcaptures import COMPLETE, PacketCapture, PacketCaptureStatus, PodReference
@@ -25,7 +26,8 @@ class API:
 
     def __init__(self, session: Session) -> None:
         self.session = session
-        self._endpoint = resolve_kubeconfig(session)
+        # The pages of a file are the largest responses, and an agent writes them.
+        self._endpoint = replace(resolve_kubeconfig(session), max_response=PAGE)
 
     def send(
         self,
@@ -133,10 +135,13 @@ class RemoteCapture:
 
     def _pages(self) -> Iterator[bytes]:
         offset = self._offset
-        while True:
+        while offset < MAX_FILE:
             query = {"offset": str(offset), "limitBytes": str(PAGE)}
             page = self._api.send("error when downloading the packets", self.download_path, query=query).body
             yield page
             if len(page) < PAGE:
                 return
             offset += len(page)
+        raise CommandError(
+            f"the file on Node {self.status.node_name} exceeds {MAX_FILE >> 30} GiB: capture fewer packets"
+        )

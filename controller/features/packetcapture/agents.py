@@ -12,7 +12,7 @@ from typing import Final
 
 from apis.antrea.packetcaptures import agent_audience
 from apiserver.caching.ttlcache import TTLCache
-from client.endpoint import Endpoint, bearer, tls_context
+from client.endpoint import MAX_AGENT_RESPONSE, Endpoint, bearer, tls_context
 from client.errors import ConnectionFailed
 from client.resources import AGENT_INFOS, NODES, SERVICE_ACCOUNTS
 from client.rest import RestClient
@@ -41,7 +41,8 @@ class AgentEndpoints:
                 url, tls = f"https://{await self._host(node)}:{info['apiPort']:d}", tls_context(authority)
             except (LookupError, ValueError, ssl.SSLError) as error:
                 raise ConnectionFailed("it has not published a valid address and certificate") from error
-            endpoint = Endpoint(url, tls, SERVER_NAME, bearer(await self._token(node)))
+            headers = bearer(await self._token(node))
+            endpoint = Endpoint(url, tls, SERVER_NAME, headers, max_response=MAX_AGENT_RESPONSE)
             self._cache.put(node, endpoint)
         return endpoint
 
