@@ -254,6 +254,7 @@ async def test_egress_rules_apply_to_redirected_fragments(bed: Bed) -> None:
             await eventually(partial(echoed, bed, b"small", frontends[0]), equals=False)
             assert not echoed(bed, b"y" * 4000, frontends[0])
     assert b"y" * 4000 not in datagrams
+    await bed.event("test", "UncheckedFragments", "before the egress rules")
 
 
 @asynccontextmanager

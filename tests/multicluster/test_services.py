@@ -15,9 +15,10 @@ from client.resources import (
     SERVICE_EXPORTS,
     SERVICE_IMPORTS,
     SERVICES,
+    VALIDATING_WEBHOOKS,
     Resource,
 )
-from tests.multicluster.clusters import HTTP, ClusterSet
+from tests.multicluster.clusters import HTTP, ClusterSet, reserved_port
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.daemons
@@ -256,3 +257,31 @@ async def test_pod_ip_mode_exports_pods_and_needs_no_gateway(clusters: ClusterSe
     await leader.expect(RESOURCE_EXPORTS, "east-shop-web-endpoints", "spec.endpoints.subsets", [subset])
     await clusters.export_as("north", "web", "10.3.1.5", "10.1.1.99", WEST)
     await east.expect_endpoints("web", EAST, "10.3.1.5")
+
+
+async def test_an_export_that_the_leader_does_not_admit_says_why(clusters: ClusterSet) -> None:
+    """A webhook that is down stands in for a used-up ResourceQuota, which the lab's API lacks."""
+    leader, east, _ = clusters.all
+    rule = {
+        "operations": ["CREATE"],
+        "apiGroups": ["*"],
+        "apiVersions": ["*"],
+        "resources": ["resourceexports"],
+    }
+    with reserved_port() as closed:
+        webhook = {
+            "name": "full.example.com",
+            "clientConfig": {"url": f"https://{closed}"},
+            "rules": [rule],
+            "failurePolicy": "Fail",
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        body = {"metadata": {"name": "full"}, "webhooks": [webhook]}
+        await leader.client.create(VALIDATING_WEBHOOKS.path(), body)
+        try:
+            await east.export("web", EAST)
+            await east.expect_condition(SERVICE_EXPORTS, "web", "Ready False Failed", "full.example.com")
+        finally:
+            await leader.client.delete(VALIDATING_WEBHOOKS.path("full"))
+    await east.expect_condition(SERVICE_EXPORTS, "web", "Ready True Exported")

@@ -165,6 +165,8 @@ class Controller:
                 names = tuple(port.name for port in winner.ports) if self._is_usable(winner) else ()
                 bindings[interface.name] = Binding(winner.action, winner.direction, names)
                 problems.update(self._problems(*matching))
+                if names and self._agent.node.userspace_datapath:
+                    problems.update(_unchecked_fragments(winner))
         for control in controls:
             if control.problem and self._agent.node.name == min(self._agent.nodes.known or (), default=""):
                 problems.update(self._problems(control))  # one Node reports it even if it selects no Pod
@@ -188,3 +190,13 @@ class Controller:
                 "Only the oldest TrafficControl applies to a Pod; make their selectors disjoint."
             )
             yield Problem(control.name, control.uid, "Overruled", note)
+
+
+def _unchecked_fragments(control: Control) -> Iterator[Problem]:
+    if control.action == "Redirect" and control.direction != "Ingress":
+        note = (
+            "On the userspace datapath, the target gets the fragments of an unanswered Service connection "
+            "before the egress rules, which apply when they return. Let the target forward packets only to "
+            "the return port, or use the kernel datapath."
+        )
+        yield Problem(control.name, control.uid, "UncheckedFragments", note)
