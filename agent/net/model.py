@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import enum
 import ipaddress
+import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
@@ -242,7 +243,8 @@ Address = IPAddress | IPNetwork | OFPort | ServiceName | IdentityBlock
 
 
 def has_ipv6_groups(addresses: Iterable[Address]) -> bool:
-    """Return whether one of the addresses is a block of IPv6 multicast groups."""
+    """Deprecated. Return whether one of the addresses is a block of IPv6 multicast groups."""
+    warnings.warn("has_ipv6_groups is deprecated: use is_multicast", DeprecationWarning, stacklevel=2)
     return any(type(each) is ipaddress.IPv6Network and each.is_multicast for each in addresses)
 
 

@@ -108,7 +108,7 @@ class Names:
 
     def replace(self, line: str) -> str:
         line = re.sub(r"cookie=0x[0-9a-f]+(?=[0-9a-f]{12}\b)", "cookie=<round>", line.replace('"', ""))
-        if found := re.search(r"table=(\w+), priority=(\d+)(,conj_id=\d+,(?:sctp|tcp))?", line):
+        if found := re.search(r"table=(\w+), priority=(\d+)(,conj_id=\d+,(?:sctp|tcp|reg10))?", line):
             priority = int(found[2]) - bool(found[3])  # a rule's flow for one protocol is one higher
             if precedence := self._priorities.get((_MIRRORED.get(found[1], found[1]), str(priority))):
                 line = line.replace(f"priority={found[2]}", f"priority=<{precedence}>", 1)

@@ -286,6 +286,44 @@ def test_egress_isolation_applies_to_sending_but_not_to_joining(cluster: Cluster
     assert cluster.verdict("isolated", "UDP") == "Denied"
 
 
+def test_a_member_with_ingress_rules_receives_its_group_and_gets_a_warning(cluster: Cluster) -> None:
+    (pod,), group = cluster.add_pods(guarded="node-1"), new_group()
+    cluster.policy("guarded", ingress=[{"action": "Drop"}])
+
+    def warned() -> set[str]:
+        events = cluster.get("/apis/events.k8s.io/v1/namespaces/default/events")["items"]
+        return {each["regarding"]["name"] for each in events if each["reason"] == "MulticastNotFiltered"}
+
+    with pod.join(group) as member, cluster.a.join(group) as other:
+        delivers_once(cluster.a2, member, other)
+        wait_until(warned, equals={"guarded"})
+
+
+def test_large_ipv6_multicast_keeps_its_source_and_obeys_ingress_rules(cluster: Cluster) -> None:
+    sender, admitting, refusing = cluster.add_pods(sender="node-1", admitting="node-1", refusing="node-1")
+    allow = {"action": "Allow", "from": [{"podSelector": {"matchLabels": {"name": "sender"}}}]}
+    allow["ports"] = [{"protocol": "UDP", "port": 5007}]
+    cluster.policy("admitting", ingress=[allow, {"action": "Drop"}])
+    cluster.policy("refusing", ingress=[{"action": "Drop"}])
+    with ExitStack() as stack:
+        sockets = []
+        for pod in (sender, admitting, refusing):
+            with inside(pod.netns):
+                sockets.append(stack.enter_context(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)))
+                sockets[-1].bind(("::", 5007))
+        received = set()
+
+        def probe() -> set[tuple[int, str]]:
+            with inside(sender.netns), suppress(OSError):  # the link-local address is still tentative
+                for size in (10, 4000):
+                    sockets[0].sendto(bytes(size), ("ff02::1", 5007, 0, socket.if_nametoindex("eth0")))
+            received.update((len(payload), source[:4]) for payload, source in drain(sockets[1]))
+            return {each for each in received if each[1] == "fe80"}
+
+        wait_until(probe, equals={(10, "fe80"), (4000, "fe80")})
+        assert not drain(sockets[2])
+
+
 def test_a_rule_for_ipv6_groups_covers_link_local_senders(cluster: Cluster) -> None:
     (pod,), groups = cluster.add_pods(six="node-1"), ("ff02::71", "ff05::71", "ff02::72", "ff05::72")
     rules = [{"action": "Drop", "to": [{"ipBlock": {"cidr": f"{group}/128"}}]} for group in groups[:2]]

@@ -10,6 +10,10 @@ import pytest_asyncio
 
 from tests.agent.packets.test_staged import test_more_than_can_be_logged_passes_and_is_counted  # noqa: F401
 from tests.agent.pipeline.enforcing import Agent, running_agent, three_pods
+from tests.agent.pipeline.test_ipv6_multicast import (  # noqa: F401
+    test_a_pod_that_is_isolated_for_egress_sends_only_to_allowed_groups,
+    test_a_pod_that_is_isolated_for_ingress_receives_only_from_allowed_peers,
+)
 from tests.agent.pipeline.test_native_packets import (  # noqa: F401
     test_an_established_connection_outlives_a_drop,
     test_icmp_by_type,

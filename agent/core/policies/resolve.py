@@ -25,7 +25,6 @@ from agent.net.model import (
     PolicyRule,
     ServiceName,
     ServicePort,
-    has_ipv6_groups,
 )
 
 Families = frozenset[int]  # the Node's IP families: 4, 6 or both
@@ -81,8 +80,6 @@ def resolve(
     sources = frozenset(each for _, interface in attached.values() for each in _sender(interface, families))
     if not sources:
         return _without_noops(found)
-    if rule.precedence is not None and not rule.layer7 and has_ipv6_groups(rule.networks.ipv6):
-        sources |= _bridge_ports(*(interface.ofport for _, interface in attached.values()))
     # FQDN addresses and Services are treated like ipBlocks: they belong to no known Pod.
     named = frozenset(ip for ip in addresses_of_names(rule.peer.fqdns) if ip.version in families)
     blocks = _union(blocks, named, frozenset(rule.peer.services))

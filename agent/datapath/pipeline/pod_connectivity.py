@@ -11,13 +11,14 @@ are therefore routed: to local Pods by IP, otherwise to the host. Every ARP requ
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
+from agent.datapath.pipeline import ipv6_multicast
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import HIGH, LOW, NORMAL, Builder
@@ -33,10 +34,13 @@ from agent.net.model import IPAddress, IPNetwork, NodeConfig, PodInterface, Remo
 from agent.net.traffic import Path, ipsec_end, path_to, tunnels_egress_replies
 from agent.net.wellknown import EGRESS_REPLY_MAC, HOST_LOCAL_TTL, MASQUERADED_TTL
 from apis.antrea.drops import DropReason
+from runtime import log
+
+logger = log.get(__name__)
 
 ND_SOLICITATION, ND_ADVERTISEMENT = 135, 136
 _ROUTER_MESSAGES = (134, 137)  # the ICMPv6 types Router Advertisement and Redirect
-MULTICAST6 = ipaddress.ip_network("ff00::/8")
+MULTICAST6 = ipv6_multicast.MULTICAST6
 
 _ANSWER_ARP = (  # all of a reply but the two protocol addresses
     a.move(f.ETH_SRC, f.ETH_DST),
@@ -62,11 +66,13 @@ class PodConnectivity:
         self._programmer = programmer
         self._flows = ConnectivityFlows(programmer.builder(Category.POD_CONNECTIVITY), node)
         self._tunnels: set[int] = set()
+        self._ipv6_pods: dict[str, PodInterface] = {}
         self.bridged: BridgedPods | None = None
 
     def install_static(self) -> None:
         """Declare the Node-wide flows."""
         self._programmer.set_flows("node", list(self._flows.static()))
+        self._install_ipv6_receivers()
 
     def install_tunnels(self, ofports: Iterable[int]) -> None:
         """Set the additional tunnel ports that receive traffic. IPsec has one per peer Node."""
@@ -80,12 +86,31 @@ class PodConnectivity:
         """Declare or update a Pod interface's flows."""
         flows = self.bridged.add(pod) if self.bridged and pod.subnet else list(self._flows.pod(pod))
         self._programmer.set_flows(f"pod/{pod.name}", flows)
+        self._ipv6_pods.pop(pod.name, None)
+        if any(address.version == 6 for address in pod.ips):
+            self._ipv6_pods[pod.name] = pod
+        self._install_ipv6_receivers()
 
     def uninstall_pod(self, name: str) -> None:
         """Remove the flows of the Pod interface with this name."""
         self._programmer.remove_owner(f"pod/{name}")
         if self.bridged:
             self.bridged.remove(name)
+        if self._ipv6_pods.pop(name, None):
+            self._install_ipv6_receivers()
+
+    def _install_ipv6_receivers(self) -> None:
+        if t.IPV6 not in self._programmer.layout:
+            return
+        pods = sorted(self._ipv6_pods.values(), key=lambda pod: (pod.namespace, pod.pod, pod.name))
+        limit = ipv6_multicast.MAX_RECEIVERS
+        if len(pods) > limit:
+            logger.warning(
+                "Only %d of this Node's %d Pods receive the IPv6 multicast of other Pods, "
+                "because Open vSwitch limits the copies of a packet: run fewer Pods here if they need it",
+                limit, len(pods),
+            )  # fmt: skip
+        self._programmer.set_flows("ipv6-multicast", [self._flows.to_ipv6_receivers(pods[:limit])])
 
     def install_node(self, node: RemoteNode) -> None:
         """Declare the flows to another Node's Pods, according to the traffic mode."""
@@ -174,9 +199,9 @@ class ConnectivityFlows:
         )
 
     def _neighbour_discovery(self) -> Iterator[Flow]:
-        """Yield the flows that switch IPv6 neighbor discovery and multicast with the NORMAL action.
+        """Yield the flows that switch IPv6 neighbor discovery with the NORMAL action.
 
-        Pods may use link-local addresses for nothing else, because rules know a Pod by its other addresses.
+        Pods may use link-local addresses for no other unicast, because rules know a Pod by its own addresses.
         They may not act as routers, or advertise the addresses of others, apart from link-local ones.
         """
         if 6 not in self._families:
@@ -188,7 +213,7 @@ class ConnectivityFlows:
             yield drop(DropReason.UNKNOWN_SENDER, t.IPV6, HIGH, from_pod, m.icmp(kind, version=6))
         for kind in (ND_SOLICITATION, ND_ADVERTISEMENT):
             yield flow(t.IPV6, NORMAL, m.icmp(kind, 0, version=6), do=(a.output(a.NORMAL),))
-        yield flow(t.IPV6, NORMAL, m.nw_dst(MULTICAST6), do=(a.output(a.NORMAL),))
+        yield from ipv6_multicast.static_flows(self._build)
         yield drop(DropReason.SPOOFED_SOURCE, t.IPV6, LOW + 1, from_pod, m.nw_src(LINK_LOCAL))
         yield drop(DropReason.UNKNOWN_SENDER, t.IPV6, LOW, from_pod, m.nw_dst(LINK_LOCAL))
 
@@ -302,6 +327,8 @@ class ConnectivityFlows:
                 )  # fmt: skip
             else:
                 yield self._advertisement(ipaddress.ip_network(address), port)
+                if address == next(each for each in pod.ips if each.version == 6):
+                    yield from ipv6_multicast.sender_flows(self._build, pod.ofport, address)
             yield flow(
                 t.SPOOF_GUARD, NORMAL, port, m.dl_src(pod.mac), m.nw_src(address),
                 goto=self._after_spoof_guard(address.version),
@@ -317,6 +344,10 @@ class ConnectivityFlows:
             )
             if self._node.traffic_mode.chained:
                 yield flow(t.L3_FORWARDING, NORMAL, m.nw_dst(address), do=rewrite[1:], goto=t.L3_DEC_TTL)
+
+    def to_ipv6_receivers(self, pods: Sequence[PodInterface]) -> Flow:
+        """Return the flow that copies a Pod's IPv6 multicast to the Node and to these Pods."""
+        return ipv6_multicast.copying_flow(self._build, self._node.gateway_ofport, pods)
 
     def remote_node(self, node: RemoteNode, priority: int = NORMAL) -> Iterator[Flow]:
         """Yield the flows to a peer's Pod CIDRs: through the tunnel, or to the gateway for host routing."""

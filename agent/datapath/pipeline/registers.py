@@ -126,6 +126,8 @@ SCTP_REPLY = _reg(10, 0, 0)
 # OPENING marks the agent's datagram that creates a connection for fragments. OPENED marks the fragments
 # afterwards (see fragments.py).
 OPENING, OPENED = _reg(10, 1, 1), _reg(10, 2, 2)
+# A Pod's packet to an IPv6 group, and the source that the Pod gave it (see ipv6_multicast).
+IPV6_MULTICAST, MULTICAST_SOURCE = _reg(10, 3, 3), ENDPOINT_IP[6]
 # The packet's stage in Suricata inspection (see agent.features.layer7.flows); 0: not yet classified.
 L7_STATE = _reg(10, 24, 26)
 L7_LOOKED_UP, L7_INSPECTED, L7_FOR_INGRESS, L7_FOR_EGRESS = 1, 3, 4, 6

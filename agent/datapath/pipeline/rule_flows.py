@@ -21,7 +21,7 @@ from agent.datapath.openflow.codec import fields as f
 from agent.datapath.openflow.codec import match as m
 from agent.datapath.openflow.codec.flow import Flow
 from agent.datapath.openflow.codec.messages import Group
-from agent.datapath.pipeline import ipv6_multicast, packet_in_flows
+from agent.datapath.pipeline import packet_in_flows
 from agent.datapath.pipeline import registers as r
 from agent.datapath.pipeline import tables as t
 from agent.datapath.pipeline.building import NORMAL, Builder
@@ -30,7 +30,7 @@ from agent.datapath.pipeline.entry import families
 from agent.datapath.pipeline.policy_tables import TABLES
 from agent.datapath.pipeline.tables import Stage
 from agent.datapath.pipeline.verdicts import Verdicts
-from agent.net.model import Action, Direction, NodeConfig, PolicyRule, ServiceName, ServicePort
+from agent.net.model import Direction, NodeConfig, PolicyRule, ServiceName, ServicePort
 
 # A flow that is shared by very many rules would not fit into a message (65,535 bytes, 16 per rule). Ids are
 # divided into blocks; the clauses of a block also match on zero bits of a register that is always zero, which
@@ -151,8 +151,6 @@ class RuleFlows:
         if priority is not None:
             table = side.tables.of(rule.precedence)
             head = Flow.of(self._build.layout.number(table), priority, b"").key
-            if not ingress and rule.action in (Action.DROP, Action.REJECT):
-                flows += ipv6_multicast.steering_flows(self._build, rule)
         if rule.layer7:
             flows += side.verdicts.inspected(table, rule.enable_logging, number, priority or NORMAL)
         else:

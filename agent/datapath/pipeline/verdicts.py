@@ -96,6 +96,7 @@ class Verdicts:
         ingress = direction is Direction.INGRESS
         self._build = build
         self._stateless_sctp = node.userspace_datapath
+        self._multicast_copies = ingress and t.IPV6 in build.layout
         self._exported = node.flow_export
         self._tables = TABLES[direction]
         self._register = r.INGRESS_CONJUNCTION if ingress else r.EGRESS_CONJUNCTION
@@ -161,6 +162,10 @@ class Verdicts:
             for version in self._families:
                 sctp = m.protocol(f.PROTO_SCTP, version)
                 yield _Template(build.flow(table, LOW + 1, m.conj_id(_SENTINEL), sctp, goto=metric), 1)
+        if self._multicast_copies and not layer7:  # nor for these (see ipv6_multicast)
+            do, goto = verdict_actions(build, Action.ALLOW, table, metric, logged)
+            copy, noted = (m.conj_id(_SENTINEL), r.IPV6_MULTICAST.match(1)), self._register.load(_SENTINEL)
+            yield _Template(build.flow(table, LOW + 1, *copy, do=(noted, *do), goto=goto), 1)
 
     def _deny(self, table: Table, action: Action, logged: bool) -> Iterator[_Template]:
         build, metric = self._build, self._tables.metric

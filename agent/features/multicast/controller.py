@@ -21,6 +21,7 @@ from agent.features.multicast import igmp, peers, state
 from agent.features.multicast.filters import Filter, socket_filters
 from agent.features.multicast.flows import MAX_NODES, MulticastFlows, igmp_meter
 from agent.features.multicast.host import HostForwarding
+from agent.features.multicast.ingress_warning import IngressWarning
 from agent.features.multicast.members import Members, Membership
 from agent.features.multicast.querier import Querier
 from agent.features.multicast.statistics import Statistics
@@ -44,6 +45,7 @@ class MulticastController:
         self._members = Members(limit, self._local_group_changed)
         self._peer_members = peers.PeerMembers(self._group_changed)
         self._querier = Querier(agent, self._flows, self._members)
+        self._warning = IngressWarning(agent, self._members)
         self._announcer = peers.Announcer(agent.node, self._members.by_group, self._flows.send_to_peers)
         self._host = HostForwarding(agent, directory, self._members.by_group, self._filters)
         self.policy = self._querier.policy
@@ -88,6 +90,8 @@ class MulticastController:
         supervisor.start("multicast-state", self._save_loop.run)
         supervisor.start("multicast-groups", self.statistics.reports.run)
         supervisor.start("igmp-queries", self._querier.queue.run)
+        supervisor.start("multicast-warnings", self._warning.loop.run)
+        supervisor.start("multicast-events", self._warning.events.run)
         self._host.start(supervisor)
 
     async def wait_synced(self) -> None:
@@ -154,6 +158,7 @@ class MulticastController:
         self._host.groups_changed()
         self._group_changed(group)
         self.statistics.reports.trigger()
+        self._warning.loop.trigger()
 
     def _group_changed(self, group: int) -> None:
         self._changed.add(group)

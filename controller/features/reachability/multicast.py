@@ -1,19 +1,14 @@
-"""Follow a packet to a multicast group. Its receivers are the group's members, without ingress policies."""
+"""Follow a packet to a multicast group. The policies of its receivers are not evaluated."""
 
 from __future__ import annotations
 
-from computation.reachability.rules import EGRESS, INGRESS
+from computation.reachability.rules import INGRESS
 from controller.features.reachability.forwarding import Forwarding
 from controller.features.reachability.paths import FixedCheck, Path
 
 
 async def to_group(forwarding: Forwarding, path: Path, version: int) -> Path:
-    source = forwarding.source
-    if source.pod and version == 6 and source.side.policies:
-        reason = "it depends on the source address, and on whether a rule denies the Pod any IPv6 group"
-        path = path.check(FixedCheck(EGRESS, None, reason))
-    else:
-        path = await forwarding.leave(path)
+    path = await forwarding.leave(path)
     return path.check(FixedCheck(INGRESS, *await _delivery(forwarding, path.traffic.protocol, version)))
 
 
