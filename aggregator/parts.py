@@ -19,7 +19,7 @@ from aggregator.streamservice import FlowStream
 from client.reflector import Reflector
 from client.resources import NODES, SERVICES
 from client.rest import RestClient
-from runtime import log
+from runtime import health, log
 from runtime.errors import ConfigurationError
 from runtime.tasks import Supervisor
 
@@ -114,12 +114,12 @@ class Parts:
     @asynccontextmanager
     async def _stream(self, config: AggregatorConfig, identity: Identity) -> AsyncIterator[None]:
         required = config.flow_stream_service.require_authentication
+        findings: list[health.Finding] = []
         if not required:
-            logger.warning(
-                "Any client can read all flows on port %d: give the readers tokens, and set "
-                "flowStreamService.requireAuthentication to true",
-                config.listen.stream_port,
-            )
+            cause = f"Any client can read all flows on port {config.listen.stream_port}."
+            remedy = "Give the readers tokens, and set flowStreamService.requireAuthentication to true."
+            logger.warning("%s %s", cause, remedy)
+            findings.append(health.Finding("flow-stream", cause, remedy, health.Severity.WARNING))
         elif self._readers is None:
             raise ConfigurationError("flowStreamService.requireAuthentication needs a StreamAccess.")
         stream = FlowStream(config.record_buffer_size, self._readers if required else None)
@@ -127,7 +127,8 @@ class Parts:
             stream.serving(config.listen.address, config.listen.stream_port, identity),
             self._sink(stream.name, lambda: stream),
         ):
-            yield
+            with health.reporting(lambda: findings):
+                yield
 
 
 @asynccontextmanager

@@ -139,11 +139,19 @@ async def test_an_open_stream_port_warns_until_authentication_is_required(lab: L
     token = yaml.safe_load(lab.directory.kubeconfig.read_text())["users"][0]["user"]["token"]
     settings(lab, flowStreamService={"enable": True})
     await eventually(lambda: "Any client can read all flows" in log(lab))
+
+    async def is_reported() -> bool:
+        async with lab.client() as kube:
+            info = await kube.get("/apis/flow.antrea.io/v1alpha1/flowaggregatorinfos/flow-aggregator")
+        return b"Any client can read all flows" in info
+
     async with reader(settings(lab)["listen"]["streamPort"], authority) as get_flows:
+        await eventually(is_reported, equals=True)
         assert await get_flows("").code() == grpc.StatusCode.OK
         settings(lab, flowStreamService={"enable": True, "requireAuthentication": True})
         await eventually(lambda: get_flows("").code(), equals=grpc.StatusCode.UNAUTHENTICATED)
         assert await get_flows(token).code() == grpc.StatusCode.OK
+        assert not await is_reported()
     settings(lab, flowStreamService={})
     await eventually(
         lambda: "flowStreamService" not in log(lab).rpartition("Collecting in mode")[2].splitlines()[0]

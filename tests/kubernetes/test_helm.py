@@ -79,3 +79,12 @@ def test_the_aggregators_chart_warns_of_a_collector_over_udp(cluster: Cluster) -
         words = ("install", name, helm.CHARTS / name, "-n", name, "--dry-run=client")
         printed = helm.run(*words, values=values, kubeconfig=cluster.kubeconfig)
         assert ("lost without an error" in printed) is warns
+
+
+def test_the_aggregators_chart_warns_of_an_open_stream_port(cluster: Cluster) -> None:
+    name = "flow-aggregator"
+    for enable, required, warns in ((True, False, True), (True, True, False), (False, False, False)):
+        values = {"flowStreamService": {"enable": enable, "requireAuthentication": required}}
+        words = ("install", name, helm.CHARTS / name, "-n", name, "--dry-run=client")
+        printed = helm.run(*words, values=values, kubeconfig=cluster.kubeconfig)
+        assert ("any client can read all flows from" in printed) is warns
