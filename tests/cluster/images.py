@@ -21,9 +21,13 @@ SUITE = "registry.k8s.io/e2e-test-images"
 PAUSE = "registry.k8s.io/pause:3.10.1"
 AGNHOST = f"{SUITE}/agnhost:2.56"
 REGRESSION = f"{SUITE}/regression-issue-74839:1.2"
+# The case "invalid conntrack state bug" needs BusyBox's nc, which closes its side of a connection first. The
+# server confuses a client's connections, and a client that closes last answers that mistake with a reset.
+BUSYBOX = f"{SUITE}/busybox:1.37.0-1"
+BUSYBOX_SHELL = b'#!/bin/busybox sh\nexec /bin/busybox sh "$@"\n'  # the static build's shell runs all applets
 # Names that the suite has for images whose tools agnhost's has, too.
 ALSO = {
-    AGNHOST: (f"{SUITE}/jessie-dnsutils:1.7", f"{SUITE}/busybox:1.37.0-1"),
+    AGNHOST: (f"{SUITE}/jessie-dnsutils:1.7",),
     PAUSE: ("registry.k8s.io/pause:3.10",),
 }
 EPOCH = 1767225600
@@ -65,6 +69,7 @@ def archives() -> list[Path]:
         build({PAUSE: {"entrypoint": ["/pause"]}}, {"pause": "pause"}),
         build({REGRESSION: {"entrypoint": [f"/{regression}"]}}, {regression: regression}),
         build({AGNHOST: AGNHOST_COMMAND}, {"agnhost": "agnhost", "coredns": "coredns"}, TOOLS),
+        build({BUSYBOX: {"cmd": ["sh"]}}, {"usr/bin/sh": BUSYBOX_SHELL}, ["busybox-static"]),
         image.archive(),
     ]
 
