@@ -33,15 +33,23 @@ BRIDGING = release.CHECKOUT / "docs" / "examples" / "bridging.conf"
 RELEASE = release.AFTER_0_2_0
 MIB = 1 << 20
 STORE_MIB = 64
+RETENTION = "5m"  # so that the flow store is at its final size early in the run
+# That cache keeps up to 12 MiB of deleted flows, which would hide a leak in the measured ovs-vswitchd.
+_NO_EXACT_MATCH_CACHE = "ovs-vsctl set Open_vSwitch . other_config:emc-insert-inv-prob=0"
 # Child processes keep the real clock. libfaketime's shared memory is only for them, and would outlive a kill.
+# Python's table of interned strings grows by 2 MiB once, when enough file names have passed through it.
+# The timer makes that happen before the measurements.
 _LAUNCHER = """
-import os, pathlib, runpy, select, sys, time
+import os, pathlib, runpy, select, sys, threading, time
 time.sleep = lambda seconds: select.select([], [], [], seconds)  # libfaketime 0.9.10 breaks clock_nanosleep
 if "LD_PRELOAD" not in os.environ:  # the daemon has restarted in place
     os.execv(os.environ["CHAOS_WRAPPER"], sys.argv[1:])
 del os.environ["LD_PRELOAD"], sys.argv[0]
 for path in pathlib.Path("/dev/shm").glob(f"*faketime_*_{os.getpid()}"):
     path.unlink()
+warm_up = threading.Timer(30, lambda: all(sys.intern(str(-number)) for number in range(60_000)))
+warm_up.daemon = True
+warm_up.start()
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
 
@@ -124,8 +132,9 @@ def running_cluster(output: Path, mode: Mode = Mode.DEFAULT) -> Iterator[Cluster
         cluster.disks[AGGREGATOR] = [store]
         stack.callback(cluster.save_logs, output)
         settings = userfiles.document(config.read_text(), str(config))
-        settings["flowStore"] = {"path": str(store.path), "maxSize": STORE_MIB}
+        settings["flowStore"] = {"path": str(store.path), "maxSize": STORE_MIB, "retention": RETENTION}
         write_atomically(config, yamlwriting.dump(settings))
+        lab.run_on_node(NODES[0], _NO_EXACT_MATCH_CACHE.split())
         separate_api_paths(lab)
         for process in (*CONTROLLERS, AGGREGATOR):
             cluster.restart(process)

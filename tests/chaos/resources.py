@@ -12,12 +12,18 @@ from pathlib import Path
 from client.leaderelection.lease import LEASE
 from client.resources import LEASES
 from client.rest import RestClient
-from lab.addressing import CONTROLLER_PORT, controller_addresses
+from lab.addressing import CONTROLLER_PORT, controller_addresses, outside_address
 from lab.handle import Lab
 from lab.supervisor.plan import controller_pod
+from tests.chaos import stages
 from tests.chaos.schedule import CONTROLLERS, LONG_LIVED, NODES
 
-_COUNTER = re.compile(r" table=23[89],")
+_COUNTER = re.compile(r" table=23[89],")  # the flow exporter's, which come and go with connections
+# Egress exempts two Nodes with neighboring addresses in one flow. It counts twice, because addresses change.
+_TWO_NODES = re.compile(r",nw_dst=172\.31\.0\.\d+/31 ")
+# Whether a Node has a flow for these addresses depends on the DNS responses that it has seen.
+_RESOLVED = (stages.CACHED, *stages.ROTATING, outside_address(4))
+_LEARNED = re.compile(rf",nw_dst=({'|'.join(map(re.escape, _RESOLVED))}) actions=conjunction")
 # Each command prints one line for each item, and a constant number of other lines.
 _LISTINGS = {
     "flows": "ovs-ofctl -O OpenFlow15 --no-names --no-stats dump-flows br-int",
@@ -46,12 +52,15 @@ async def controller_role(client: RestClient) -> str:
 
 
 def _expected_connections(lab: Lab) -> int:
-    """Count up to two connections of each client of the measured controller. Faults move its clients."""
+    """Count the connections of the measured controller's clients, which faults move between the replicas.
+
+    An agent has three, and at times an idle one. Any more count as a leak.
+    """
     address = f"{controller_addresses(2)[1]}:{CONTROLLER_PORT}"
     command = ["ss", "-N", lab.directory.control_netns, "-Htn", "state", "established", "src", address]
     lines = subprocess.check_output(command, text=True).splitlines()
     clients = Counter(line.split()[-1].rpartition(":")[0] for line in lines)
-    return sum(min(2, count) for count in clients.values())
+    return sum(min(4, count) for count in clients.values())
 
 
 def _anonymous_memory(pid: int) -> int:
@@ -75,8 +84,11 @@ def sample(lab: Lab, role: str) -> dict[str, int]:
             listing = lab.run_on_node(node.name, command.split(), check=False)
             if listing.returncode == 0:
                 values[f"{node.name} {name}"] = listing.stdout.count("\n")
-                if name == "flows":  # the flow exporter's counters come and go with connections
-                    values[f"{node.name} counters"] = counters = len(_COUNTER.findall(listing.stdout))
-                    values[f"{node.name} flows"] -= counters
+                if name == "flows":
+                    counters, learned, merged = (
+                        len(each.findall(listing.stdout)) for each in (_COUNTER, _LEARNED, _TWO_NODES)
+                    )
+                    values[f"{node.name} counters"] = counters
+                    values[f"{node.name} flows"] += merged - counters - learned
     values["controllers disk"] = disk_use(*map(lab.directory.controller_of, range(2)))
     return values
