@@ -82,6 +82,24 @@ def test_udp_client_that_starts_before_its_service_is_served(cluster, agent):
     wait_for_answers(clients, server.name)
 
 
+def test_udp_client_whose_datagram_the_host_routed_to_its_new_service_is_served(cluster):
+    """That happens while the datapath's cache still sends the Pod's packets to the gateway."""
+    client, server = cluster.add_pods(client="node-1", server="node-1")
+    ip, port = cluster.service("detour", selector=server.labels)["clusterIPs"][0], fresh_port()
+    wait_for_answers([cluster.steady(place, ip) for place in (client, "node-1")], server.name)
+    with cluster.socket("node-1", ip, UDP) as host:
+        host.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+        host.bind((client.ips[0], port))
+        host.sendto(b"?\n", (ip, 80))
+
+    wait_for_scan(cluster, client, server)
+
+    sock = cluster.socket(client, ip, UDP)
+    sock.bind(("", port))
+    sock.connect((ip, 80))  # so that it ignores replies from another port
+    wait_until(lambda: sock.send(b"?\n") and is_readable(sock), timeout=TIMEOUT)
+
+
 def test_unanswered_tcp_attempt_reaches_the_endpoint_that_replaces_a_dead_one(cluster):
     client, dead, alive = cluster.add_pods(client="node-1", dead="node-2", alive="node-2")
     ips = cluster.service("retry")["clusterIPs"]

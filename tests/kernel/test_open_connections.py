@@ -12,6 +12,7 @@ from tests.e2e.test_open_connections import (
     test_quarantine_ends_the_connections_that_it_denies_and_no_others,
     test_tcp_connection_continues_when_a_healthy_endpoint_leaves_its_service,
     test_udp_client_that_starts_before_its_service_is_served,
+    test_udp_client_whose_datagram_the_host_routed_to_its_new_service_is_served,
     test_unanswered_tcp_attempt_reaches_the_endpoint_that_replaces_a_dead_one,
 )
 
@@ -27,5 +28,6 @@ __all__ = [
     "test_quarantine_ends_the_connections_that_it_denies_and_no_others",
     "test_tcp_connection_continues_when_a_healthy_endpoint_leaves_its_service",
     "test_udp_client_that_starts_before_its_service_is_served",
+    "test_udp_client_whose_datagram_the_host_routed_to_its_new_service_is_served",
     "test_unanswered_tcp_attempt_reaches_the_endpoint_that_replaces_a_dead_one",
 ]

@@ -43,7 +43,7 @@ class ServiceConnections:
 
     ``slices`` returns the EndpointSlices of a Service, and ``node_addresses`` the IPs at which this Node
     serves NodePorts. Without ``of_ended_services``, the UDP entries of a deleted frontend stay.
-    ``journal`` is the file of ``FailedEndpoints``.
+    ``journal`` is the file of ``FailedEndpoints``, and ``pod_ips`` returns the addresses of the Node's Pods.
     """
 
     def __init__(
@@ -55,10 +55,12 @@ class ServiceConnections:
         *,
         of_ended_services: bool = True,
         journal: Path | None = None,
+        pod_ips: Callable[[], Iterable[IPAddress]] = tuple,
     ) -> None:
         self._request = reconciler.request
         self._slices = slices
         self._node_addresses = node_addresses
+        self._pod_ips = pod_ips
         self._gateways = {ip.packed for ip in gateway_ips}
         self._sources = self._gateways.union(ip.packed for ip in VIRTUAL_IP.values())  # of source NAT
         self._of_ended_services = of_ended_services
@@ -67,6 +69,7 @@ class ServiceConnections:
         self._listeners: dict[Address, list[_Listener]] = {}
         self.failed = FailedEndpoints(reconciler, journal)
         self._outdated = Pending[Tuple](reconciler)
+        self._via_host = Pending[Tuple](reconciler)
         reconciler.checks.append(self)
 
     def expect(self, changes: Changes) -> None:
@@ -132,6 +135,7 @@ class ServiceConnections:
         at_node = _VIRTUAL.union(ip.packed for ip in self._node_addresses())
         failed = self.failed.removed()
         outdated = set(self._outdated.current())
+        via_host, pods = set(self._via_host.current()), {ip.packed for ip in self._pod_ips()}
         failed_ips = {ip for _, ip in failed}
         listed = functools.cache(self._listed)
         chosen: dict[int, tuple[object, set[tuple[bytes, int]]]] = {}
@@ -164,6 +168,8 @@ class ServiceConnections:
                     if (_service(key), entry.responder) in failed and entry.responder not in listed(key):
                         return Correction.END if entry.is_open_tcp else Correction.DELETE
                 return None
+            if entry.source in pods and (correction := self._judge_detour(entry, via_host)):
+                return correction
             if entry.zone == HOST_ZONE:
                 if entry.destination not in at_node:
                     return None
@@ -202,6 +208,21 @@ class ServiceConnections:
             return Correction.DELETE
         self._outdated.add([after_dnat])
         return None
+
+    def _judge_detour(self, entry: Entry, via_host: Collection[Tuple]) -> Correction | None:
+        """Find a Pod's flows that the host routed back into the bridge while their Service was created.
+
+        Their replies pass the bridge twice, and get another source port. Only the host's entry tells them
+        from flows that the host has translated to a Service, so the next scan deletes the bridge's.
+        """
+        flow = entry.protocol, entry.source, entry.source_port, entry.destination, entry.port
+        if entry.zone != HOST_ZONE:
+            return Correction.DELETE if entry.origin == r.FROM_GATEWAY and flow in via_host else None
+        listeners = self._find(entry.protocol, entry.destination, entry.port, ())
+        if entry.responder != entry.destination or not listeners:
+            return None
+        self._via_host.add([flow])
+        return Correction.DELETE
 
     def _listed(self, key: PortKey) -> dict[bytes, SliceEndpoint]:
         return {each.ip.packed: each for each in endpoints_of(self._slices(_service(key)), key.version)}

@@ -60,6 +60,7 @@ class AntreaProxy(Feature, ServiceProxy):
             node.gateway_ips,
             of_ended_services=agent.settings.gates.enabled("CleanupStaleUDPSvcConntrack"),
             journal=agent.settings.run_dir / failed_endpoints.FILE,
+            pod_ips=lambda: (ip for interface in agent.interfaces for ip in interface.ips),
         )
         watches.endpoints.on_object(self._connections.note_slice)
         self.host_tables = (HOST_TABLE,) if options.proxy_all else ()

@@ -94,6 +94,16 @@ def test_datagrams_and_unanswered_attempts_follow_the_service(connection, expect
         assert proxy.verdict(connection) is None
 
 
+@pytest.mark.parametrize(("in_host", "expected"), [(CLUSTER_IP, DELETE), ("192.0.2.9:53", None)])
+def test_a_pods_flow_from_the_gateway_is_deleted_unless_the_host_has_translated_it(in_host, expected):
+    proxy = Proxy(pod_ips=lambda: [ip_address("10.0.9.9")]).commit(port(1))
+    in_bridge = to(CLUSTER_IP, 1, mark=r.SERVICE_MARK.mask | r.FROM_GATEWAY)
+
+    assert proxy.verdict(to(in_host, CLUSTER_IP, zone=HOST_ZONE)) is expected
+    assert proxy.verdict(in_bridge) is expected
+    assert proxy.verdict(to(CLUSTER_IP, 1)) is None
+
+
 def test_nothing_is_judged_before_the_services_are_known():
     proxy = Proxy()
     proxy.check.expect({DNS: port(1)})
