@@ -381,6 +381,8 @@ def test_an_agents_restart_interrupts_no_stream(cluster: Cluster) -> None:
             with cluster.b.join(later) as missed:
                 lab.start_process("node-2/antrea-agent")
                 delivers_once(cluster.a, missed)
+                # Delivery through the tunnel needs no join, and without a join the Node sends no leave.
+                wait_until(lambda: later in cluster.run("node-2", "ip maddr show dev br-phy").split())
             streams()
             reports = []
 
