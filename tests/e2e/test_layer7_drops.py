@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
+from subprocess import CalledProcessError
 
 import pytest
 
@@ -14,7 +15,6 @@ from lab.apply import apply_all
 from lab.handle import Lab
 from tests.e2e.layer7lab import HTTPS, answered, connect, enforce, greeted, policy, serving, suricata_of
 from tests.e2e.policysets import namespace_manifest, pod_manifest
-from tests.e2e.test_restarts import wait_until_flows_settle
 from tests.support.drops import counted
 from tests.support.lab import running_lab
 from tests.support.waiting import eventually
@@ -65,7 +65,7 @@ async def test_each_rejection_is_counted_once(lab: Lab, tmp_path: Path) -> None:
         adopted = suricata_of(lab, NODE, "antrea-suricata")
         lab.stop_process(f"{NODE}/antrea-agent")
         lab.start_process(f"{NODE}/antrea-agent")
-        await wait_until_flows_settle(lab, NODE)
+        await eventually(lambda: counted(lab, NODE), "the new agent's metrics", ignoring=CalledProcessError)
         found = await eventually(lambda: not get("/later") and rejected(), interval=1, ignoring=OSError)
         assert found <= sent["/later"], "the previous agent has counted the others"
         assert suricata_of(lab, NODE, "antrea-suricata") == adopted
