@@ -93,8 +93,6 @@ def exchange(
                 _write(sink, piece)
         elif endpoint.max_response is not None:
             payload = b"".join(_pieces(response, endpoint.max_response))
-            if response.length:
-                raise http.client.IncompleteRead(payload, response.length)
         else:
             payload = response.read()
     except (OSError, http.client.HTTPException) as error:
@@ -108,7 +106,7 @@ def exchange(
 
 
 def _pieces(response: http.client.HTTPResponse, limit: int) -> Iterator[bytes]:
-    """Yield a body of up to ``limit`` bytes. Raises HTTPException and OSError."""
+    """Yield a complete body of up to ``limit`` bytes. Raises HTTPException and OSError."""
     from client.endpoint import too_large
 
     size = 0
@@ -117,6 +115,9 @@ def _pieces(response: http.client.HTTPResponse, limit: int) -> Iterator[bytes]:
         if size > limit:
             raise http.client.HTTPException(too_large(limit))
         yield piece
+    if response.length:
+        expected = size + response.length
+        raise http.client.HTTPException(f"the response ended after {size} of {expected} bytes: try again")
 
 
 def _send(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import io
+import socket
+import threading
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -45,7 +47,7 @@ def session(server: FixedServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 @pytest.fixture
 def target(session: Session, server: FixedServer, monkeypatch: pytest.MonkeyPatch) -> endpoint.Endpoint:
     """An agent's endpoint that leads to the server."""
-    monkeypatch.setattr(endpoint, "MAX_AGENT_RESPONSE", MIB, raising=False)
+    monkeypatch.setattr(endpoint, "MAX_AGENT_RESPONSE", MIB)
     node = {"status": {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}}
     found = agent.endpoint(session, "one", {"nodeRef": {"name": "one"}}, node, insecure=True)
     return replace(found, url=server.url, tls=None, server_name=None)
@@ -69,11 +71,27 @@ async def test_a_rest_client_limits_the_response_of_an_agent(target: endpoint.En
 
 
 def test_a_download_is_limited(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(transport, "MAX_FILE", MIB, raising=False)
+    monkeypatch.setattr(transport, "MAX_FILE", MIB)
     file = io.BytesIO()
     with pytest.raises(CommandError, match=TOO_LARGE):
         session.request(f"/200/{2 * MIB}", sink=file)
     assert file.tell() <= MIB
+
+
+@pytest.mark.parametrize("to_file", [False, True])
+def test_a_body_that_ends_early_is_an_error(
+    session: Session, target: endpoint.Endpoint, to_file: bool
+) -> None:
+    def respond() -> None:
+        with listener.accept()[0] as connection:
+            connection.recv(MIB)
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n1234")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=respond, daemon=True).start()
+        short = replace(target, url=f"http://127.0.0.1:{listener.getsockname()[1]}")
+        with pytest.raises(CommandError, match="the response ended after 4 of 10 bytes"):
+            session.request("/", endpoint=short, sink=io.BytesIO() if to_file else None)
 
 
 def test_a_relayed_page_of_a_capture_is_limited(session: Session) -> None:
