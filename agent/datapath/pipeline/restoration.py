@@ -51,7 +51,7 @@ class Restoration:
         self._resumed = False  # until then, the file holds the previous agent's snapshot
         self._hooks: dict[Moment, list[tuple[str, Hook]]] = {moment: [] for moment in Moment}
         self._snapshot: list[conntrack.Connection] = []
-        # Connections that were ended since the last snapshot, and before it, perhaps during its dump.
+        # Ended connections. A running dump can miss their marks, so each key stays for two snapshots.
         self._ended: set[conntrack.Key] = set()
         self._ended_earlier: set[conntrack.Key] = set()
         self._unsaved = asyncio.Event()  # the file lacks some of them
