@@ -7,7 +7,7 @@ import re
 import sys
 
 # X.Y.Z, or X.Y.Z.devN before that release. After a change, run `make generate` for the charts and the manual.
-VERSION = "0.3.0.dev0"
+VERSION = "0.3.0"
 UPSTREAM = (2, 7)  # the Antrea release that this one is compatible with
 
 FULL = f"v{UPSTREAM[0]}.{UPSTREAM[1]}.0+antrea-py.{VERSION}"

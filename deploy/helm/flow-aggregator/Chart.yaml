@@ -2,7 +2,7 @@ apiVersion: v2
 name: flow-aggregator
 description: Collects, stores and exports the flow records of antrea-py
 type: application
-version: 0.3.0-dev.0 # `make generate` derives it from runtime/version.py
+version: 0.3.0 # `make generate` derives it from runtime/version.py
 appVersion: latest # the default image tag; tools/release replaces it with the version
 kubeVersion: ">= 1.23.0-0"
 keywords: [ipfix, observability]
