@@ -13,6 +13,7 @@ from aggregator.sinks.logfile import LogSink
 from aggregator.sinks.s3 import S3Sink
 from aggregator.store.resource import NoStore
 from apiserver.server import ApiServer
+from runtime import extras
 from runtime.errors import ConfigurationError
 
 
@@ -60,5 +61,5 @@ def _require_duckdb(setting: str) -> None:
     if find_spec("duckdb") is None:
         raise ConfigurationError(
             f'{setting} needs DuckDB, which is in the extra "store": '
-            "run `pip install '.[store]'` in a checkout, or change the setting."
+            f"{extras.remedy('store')}, or change the setting."
         )

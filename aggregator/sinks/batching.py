@@ -19,7 +19,7 @@ import msgspec
 from aggregator.sink import Sink
 from apis.flow.query import KEPT
 from apis.flow.record import Flow
-from runtime import log
+from runtime import extras, log
 from runtime.backoff import Backoff
 from runtime.timeouts import wait_for_event
 
@@ -47,7 +47,7 @@ def library(module: str) -> Any:
     try:
         return import_module(module)
     except ImportError as error:
-        raise Unavailable(f"{error}: run `tools/setup --sinks`, or install antrea-py[sinks]") from error
+        raise Unavailable(f"{error}: {extras.remedy('sinks')}") from error
 
 
 class BatchingSink(Sink):

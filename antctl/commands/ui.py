@@ -12,12 +12,10 @@ from antctl.api.session import Session
 from antctl.cli import leaf
 from antctl.cli.registry import Spec
 from antctl.errors import CommandError
+from runtime import extras
 
 USUAL_PORT = 10380
-MISSING = (
-    "antctl ui needs the extra 'ui', which is not installed: in a checkout of antrea-py, "
-    "run `pip install '.[ui]'` or `pipx install --force '.[ui]'`"
-)
+MISSING = "antctl ui needs the extra 'ui', which is not installed"
 
 
 def build(spec: Spec, mode: Mode) -> click.Command:
@@ -46,7 +44,7 @@ def run(session: Session, flags: dict[str, str], names: list[str], form: str) ->
     if not (port.isascii() and port.isdecimal() and int(port) <= 65535):
         raise CommandError(f'invalid argument "{port}" for "-p, --port" flag: a port is 0 to 65535')
     if find_spec("nicegui") is None:
-        raise CommandError(MISSING)
+        raise CommandError(f"{MISSING}: {extras.remedy('ui')}")
     session.endpoint()  # report a bad kubeconfig before the slow imports
     # The libraries would send traces and storage where variables that are meant for other programs say.
     for name in [name for name in os.environ if name.startswith(("OTEL_", "NICEGUI_"))]:

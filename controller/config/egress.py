@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from importlib.util import find_spec
 
+from runtime import extras
 from runtime.config import Section, check
 from runtime.features import FeatureGates
 
@@ -25,5 +26,5 @@ class EgressAWS(Section):
 
     def check_installed(self, source: str) -> None:
         """Raise ConfigurationError if the section is enabled and the AWS SDK is missing."""
-        usable = not self.enable or find_spec("botocore") is not None
-        check(usable, "egressAWS.enable", source, True, "it needs botocore; install antrea-py[aws]")
+        if self.enable and find_spec("botocore") is None:
+            check(False, "egressAWS.enable", source, True, f"it needs botocore; {extras.remedy('aws')}")

@@ -36,5 +36,5 @@ def test_no_cel_rule_passes_without_the_library(tmp_path: Path, monkeypatch: pyt
     (tmp_path / "cel_expr_python.py").write_text("raise ModuleNotFoundError")
     monkeypatch.syspath_prepend(tmp_path)
     with closing(Expressions()) as engine:
-        assert "pip install '.[lab]'" in engine.compile(["true"])[0]
-        assert "pip install '.[lab]'" in engine.evaluate([RuleInput("true", "", {})])[0].result
+        assert "pip install 'antrea-py[lab]'" in engine.compile(["true"])[0]
+        assert "pip install 'antrea-py[lab]'" in engine.evaluate([RuleInput("true", "", {})])[0].result

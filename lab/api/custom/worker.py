@@ -20,7 +20,7 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from runtime import worker
+from runtime import extras, worker
 
 SECONDS = 1.0
 """The CPU time limit for one request, roughly equal to kube-apiserver's CEL cost budget for an object."""
@@ -36,7 +36,7 @@ def _environment() -> Any:
         from cel_expr_python.ext import ext_math, ext_optional, ext_strings
     except ModuleNotFoundError as error:
         raise ModuleNotFoundError(
-            "CEL rules need the extra lab: run `pip install '.[lab]'` in a checkout, on Linux"
+            f"CEL rules need the extra lab, on Linux: {extras.remedy('lab')}"
         ) from error
 
     # Variables of validation rules and of webhook match conditions.

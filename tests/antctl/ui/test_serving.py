@@ -140,4 +140,4 @@ def test_without_the_extra_it_says_how_to_install_it(
 ) -> None:
     monkeypatch.setitem(sys.modules, "nicegui", None)
     assert run(["antctl", "ui"]) == 1
-    assert "pip install '.[ui]'" in capsys.readouterr().err
+    assert "pip install 'antrea-py[ui]'" in capsys.readouterr().err
