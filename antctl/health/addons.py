@@ -11,7 +11,7 @@ from functools import partial
 
 from antctl.api.lookup import in_lab
 from antctl.errors import Forbidden, ServerFailure
-from antctl.health.components import Component, Problem, workload
+from antctl.health.components import IN_LAB, Component, Problem, workload
 from antctl.health.conditions import for_installation, of_lease, reported
 from antctl.kube.client import AGGREGATOR, Kube
 from apis.flow.query import GROUP, INFO_NAME, INFOS, VERSION
@@ -102,7 +102,7 @@ def _multicluster_controller(kube: Kube, namespace: str) -> Component | None:
     lease = kube.get(LEASES.path(names.CONTROLLER, namespace))
     if not component and not (lease and in_lab(kube.session)):
         return None
-    component = component or Component("run by antrea-lab", [])
+    component = component or Component(IN_LAB, [])
     if (found := of_lease(lease)) is None:
         return _unread(component)
     log = f"kubectl -n {namespace} logs deployment/{names.CONTROLLER}"

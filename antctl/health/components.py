@@ -32,6 +32,7 @@ from apis.flow.query import GROUP as FLOW_GROUP
 from client.resources import BGP_POLICIES, NODE_LATENCY_MONITORS, PACKET_CAPTURES, TRAFFIC_CONTROLS
 
 CONTROLLER_LOG = "kubectl -n kube-system logs deployment/antrea-controller"
+IN_LAB = "processes not checked: use antrea-lab status and antrea-lab logs"
 REINSTALL = "Run antctl install again, or reapply your manifests. In a migration, run antctl migrate."
 _DELETED_NODE = "Restart its kubelet to register it again, or wait until Kubernetes deletes its Pods."
 CONTROLLER_TIMEOUT = 10.0  # seconds; kube-apiserver allows an aggregated API only 5 for its own check
@@ -143,7 +144,7 @@ def _required_workload(
     joining: Collection[str] = (),
 ) -> Component:
     if in_lab(kube.session):
-        return Component("run by antrea-lab", [])
+        return Component(IN_LAB, [])
     missing = Problem(path.rpartition("/")[2], "it is not installed", REINSTALL)
     return workload(kube, path, nodes=nodes, may_be_empty=may_be_empty, joining=joining) or Component(
         "missing", [missing]

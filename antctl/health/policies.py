@@ -17,6 +17,7 @@ from antctl.output import decode
 
 _STATES = "/apis/reachability.antrea.io/v1alpha1/policystates"
 COMPUTED_POLICIES = "/apis/controlplane.antrea.io/v1beta2/networkpolicies"
+_FAILURE_REMEDY = "Install or repair what the Node lacks, or correct the policy (docs/reference/limits.md)."
 _NAMED_POLICIES = 20  # each name takes a request
 
 
@@ -36,9 +37,7 @@ def policies(kube: Kube, unmoved: Collection[str] = ()) -> Component:
         ):
             subject = f"{source['type']} {_qualified_name(source)}"
         if state["failures"]:
-            problems[uid] = Problem(
-                subject, "; ".join(state["failures"]), "Correct the policy (docs/reference/limits.md)."
-            )
+            problems[uid] = Problem(subject, "; ".join(state["failures"]), _FAILURE_REMEDY)
         else:
             reason = f"not yet realized on {', '.join(state['pendingNodes'])}"
             problems[uid] = Problem(subject, reason, "Check the agents on those Nodes.")
