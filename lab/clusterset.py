@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import shutil
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -51,7 +50,6 @@ class ClusterSet:
             (options.get("external_nodes"), "has no external nodes: omit --external-nodes"),
             (feature_gates.get("Multicluster") is False, "needs the feature gate Multicluster"),
             (len(self.name) > MAX_NAME_LENGTH, f"needs a --name of at most {MAX_NAME_LENGTH} characters"),
-            (shutil.which("nft") is None, "needs nft; on Debian: apt-get install nftables"),
         ):
             if unsupported:
                 raise LabError(f"a lab with several clusters {reason}")

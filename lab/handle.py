@@ -25,8 +25,10 @@ from lab.inventory import LabPod
 from lab.nodes import ovs
 from lab.nodes.kubelet.config import CNI_PATH
 from lab.processes import TOKEN_VARIABLE
+from lab.requirements import require_node_tools
 from lab.supervisor import control, ipsec, plan
 from lab.supervisor.flows import exporting
+from runtime import extras
 from runtime.errors import ConfigurationError
 from runtime.features import FeatureGates
 
@@ -133,13 +135,15 @@ class Lab:
                 ovs.require_kernel_datapath()
             if encryption == "ipsec":
                 ipsec.require()
+            if feature_gates.get("L7NetworkPolicy") and shutil.which("suricata") is None:
+                say("Suricata is not installed, so layer 7 rules will fail; see docs/tasks/layer7.md")
         settings = agentsettings.read(agent_config) if agent_config else {}
         controller_settings = agentsettings.read_controller(controller_config) if controller_config else {}
         if acceleration:
             settings = {**settings, "ovsAcceleration": acceleration}
         if flows:
             if find_spec("duckdb") is None:
-                raise LabError("--flows needs the extra store: run `pip install '.[store]'` in a checkout")
+                raise LabError(f"--flows needs the extra store: {extras.remedy('store')}")
             settings, feature_gates = exporting(settings), {**feature_gates, "FlowExporter": True}
         if self.directory.exists:
             self.remove_if_crashed(say)
@@ -376,16 +380,3 @@ class Lab:
             timeout=timeout,
             check=check,
         )
-
-
-def require_node_tools() -> None:
-    """Raise LabError if this machine or user cannot have nodes."""
-    if os.geteuid() != 0:
-        raise LabError(
-            "a lab with nodes needs root: it makes network namespaces and Open vSwitch bridges. "
-            "Run it as root, or have only the control plane with --nodes 0"
-        )
-    for name, package in (("ip", "iproute2"), ("nsenter", "util-linux"), ("ethtool", "ethtool")):
-        if shutil.which(name) is None and shutil.which(name, path="/usr/sbin:/sbin") is None:
-            raise LabError(f"{name} is missing; on Debian: apt-get install {package}")
-    ovs.require()

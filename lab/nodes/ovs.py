@@ -20,12 +20,12 @@ from lab.shell import run
 
 SCHEMA = Path("/usr/share/openvswitch/vswitch.ovsschema")
 PROGRAMS = ("ovsdb-server", "ovs-vswitchd", "ovs-vsctl", "ovsdb-tool")
-_SBIN = "/usr/sbin:/sbin:/usr/local/sbin"
+SBIN = "/usr/sbin:/sbin:/usr/local/sbin"
 
 
 def program(name: str) -> str:
     """Find an Open vSwitch program in PATH or the sbin directories. Raises LabError."""
-    found = shutil.which(name) or shutil.which(name, path=_SBIN)
+    found = shutil.which(name) or shutil.which(name, path=SBIN)
     if found is None:
         raise LabError(
             f"{name} is missing: a lab with nodes needs Open vSwitch. "
@@ -45,7 +45,7 @@ def require() -> None:
 
 def require_kernel_datapath() -> None:
     """Load the openvswitch kernel module if needed. Raises LabError if it is unavailable."""
-    modprobe = shutil.which("modprobe") or shutil.which("modprobe", path=_SBIN)
+    modprobe = shutil.which("modprobe") or shutil.which("modprobe", path=SBIN)
     if modprobe:  # fails where it is built into the kernel
         subprocess.run([modprobe, "openvswitch"], capture_output=True, timeout=20)
     asked = subprocess.run([program("ovs-dpctl"), "dump-dps"], capture_output=True, text=True, timeout=20)

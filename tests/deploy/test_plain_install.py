@@ -52,13 +52,18 @@ def test_wheel_without_extras_runs_the_lab_of_the_readme(tmp_path: Path, monkeyp
     lab = lab_of_checkout("plain")
     monkeypatch.setenv("ANTREA_LAB", lab.name)
     reader = Reader(tmp_path / "home", lab.kubeconfig, [commands])
+    for name in ("docs", "deploy", "tests", ".venv"):  # the reader has no checkout
+        (reader.directory / name).unlink()
     instead = {"bin/activate": f". {commands}/activate", "kubectl wait": "{} --timeout=4m"}
     try:
         assert reader.run("command -v antrea-lab").strip() == str(commands / "antrea-lab")
         reader.follow("../README.md", instead, only=["Try it in a lab"])
-        flows = subprocess.run([commands / "antrea-lab", "up", "--flows"], capture_output=True, text=True)
-        assert (flows.returncode, "[store]" in flows.stderr) == (1, True), flows.stderr
+        reader.run("antrea-lab up --flows # exits with 1 and prints: pip install '.[store]'")
         assert not lab.directory.path.exists()
+        reader.run("python -m ensurepip")
+        refusal = reader.run("antrea-lab up --flows # exits with 1 and prints: 'antrea-py[store]'")
+        subprocess.run(refusal.split("`")[1], shell=True, cwd=tmp_path, check=True)
+        reader.run("python -c 'import duckdb'")
     finally:
         if lab.directory.exists:
             print_logs(lab)

@@ -22,7 +22,7 @@ from lab.directory import LabFacts, labs, new_token
 from lab.errors import LabError
 from lab.failed_start import removed_on_failure
 from lab.handle import Lab
-from lab.nodes import netns
+from lab.nodes import netns, ovs
 from lab.pods import pod
 from runtime.interrupts import ending_in_order
 from tests.lab.api.process import LabApi
@@ -163,12 +163,22 @@ async def test_timeout_for_a_pod_quotes_its_warning_event(lab: Lab, tmp_path: Pa
 
 
 @pytest.mark.lab
+def test_one_message_names_all_missing_packages(lab: Lab, tmp_path: Path, monkeypatch) -> None:
+    with monkeypatch.context() as patch, pytest.raises(LabError) as raised:
+        patch.setattr(ovs, "SBIN", str(tmp_path))
+        patch.setenv("PATH", str(tmp_path))
+        lab.up()
+    assert "apt-get install iproute2 util-linux ethtool nftables openvswitch-switch" in str(raised.value)
+    assert not lab.directory.path.exists()
+
+
+@pytest.mark.lab
 def test_missing_cel_library_removes_the_nodes_and_names_the_remedy(
     lab: Lab, tmp_path: Path, monkeypatch
 ) -> None:
     break_module("cel_expr_python", tmp_path, monkeypatch)
     done = CliRunner().invoke(main, "up --nodes 1")
-    assert (done.exit_code, "pip install '.[lab]'" in done.stderr) == (1, True), done.stderr
+    assert (done.exit_code, "pip install 'antrea-py[lab]'" in done.stderr) == (1, True), done.stderr
     assert_only_logs_remain(lab, done.stderr)
 
 
