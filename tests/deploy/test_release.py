@@ -55,7 +55,7 @@ def test_the_workflows_pass_actionlint() -> None:
 def test_a_tag_that_differs_from_the_version_is_rejected(tmp_path: Path) -> None:
     done = run_release_step("v0.0.1", tmp_path)
     assert (done.returncode, os.listdir(tmp_path)) == (1, [])
-    assert f"runtime/version.py has {VERSION}" in done.stderr
+    assert f"runtime/version.py requires v{VERSION}" in done.stderr
 
 
 def test_the_released_files_use_the_released_image_and_manual(tmp_path: Path) -> None:
