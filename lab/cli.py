@@ -230,6 +230,11 @@ def down(name: str, everything: bool) -> None:
             say(f"killed what was left: {command[:100]}")
         for namespace in report.spared:
             say(f"the network namespace {namespace} is not the one this lab made, and stays")
+        if lab.directory.exists:
+            raise LabError(
+                f"the lab {lab.name!r} is stopped, but some files in {lab.directory.path} cannot be deleted. "
+                "Unmount them or correct their permissions, and run this command again"
+            )
         say(f"the lab {lab.name!r} is gone")
 
 

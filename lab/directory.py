@@ -202,7 +202,8 @@ class LabDirectory:
             ) from None
         except (ValueError, TypeError) as error:
             raise LabError(
-                f"{self.facts_file} cannot be read ({error}); `antrea-lab down --name {self.name}` removes it"
+                f"{self.facts_file} cannot be read ({error}), so the lab cannot be used or removed. "
+                f"Restore the file, or reboot and then delete {self.path}"
             ) from None
 
     def write_facts(self, facts: LabFacts) -> None:
@@ -214,6 +215,11 @@ class LabDirectory:
         try:
             self.path.mkdir(mode=0o700)
         except FileExistsError:
+            if not self.exists:
+                raise LabError(
+                    f"{self.path} exists, but has no {self.facts_file.name}. "
+                    "Unless that lab is just starting, delete the directory, or choose another --name"
+                ) from None
             raise LabError(
                 f"a lab named {self.name!r} is there already. "
                 f"`antrea-lab status --name {self.name}` shows it, "
@@ -238,7 +244,8 @@ class LabDirectory:
                     shutil.rmtree(child, ignore_errors=True)
                 else:
                     child.unlink(missing_ok=True)
-            self.facts_file.unlink(missing_ok=True)
+            if all(child == self.facts_file for child in self.path.iterdir()):
+                self.facts_file.unlink(missing_ok=True)
         with contextlib.suppress(OSError):
             self.path.rmdir()
 

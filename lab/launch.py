@@ -19,4 +19,7 @@ def command() -> None:
     """Run the antrea-lab command."""
     if sys.platform != "linux":
         sys.exit("antrea-lab runs only on Linux. Use a Linux virtual machine, or use antctl with a cluster.")
-    launch("lab.cli")
+    try:
+        launch("lab.cli")
+    except KeyboardInterrupt:  # during the imports; click handles a later one
+        sys.exit(130)

@@ -42,9 +42,10 @@ def enter(path: str | Path) -> None:
 def inode(name: str) -> int | None:
     """Return the inode of a named network namespace, or None if the name is missing or a plain file."""
     try:
-        return path_of(name).stat().st_ino
+        found = path_of(name).stat()
     except FileNotFoundError:
         return None
+    return found.st_ino if found.st_dev == os.stat("/proc/self/ns/net").st_dev else None
 
 
 async def make(name: str, journal: Journal) -> None:
@@ -76,9 +77,13 @@ async def remove_all(journal: Journal) -> None:
 
 
 def removable(entry: Entry) -> bool:
-    """Return whether the named namespace exists and is the one that the journal recorded."""
-    there = inode(entry.name)
-    return there is not None and entry.inode in (None, there)
+    """Return whether the name exists and belongs to the namespace that the journal recorded."""
+    if (there := inode(entry.name)) is not None:
+        return entry.inode in (None, there)
+    try:  # an interrupted `ip netns del` leaves the empty file on which the namespace was mounted
+        return path_of(entry.name).stat().st_size == 0
+    except FileNotFoundError:
+        return False
 
 
 async def batch(name: str, commands: str) -> None:

@@ -52,6 +52,8 @@ def test_a_directory_that_no_lab_made_is_not_removed(tmp_path: Path) -> None:
     LabDirectory("precious", tmp_path).remove()
     assert (foreign / "file").read_text() == "mine"
     assert list(labs(tmp_path)) == []
+    with pytest.raises(LabError, match=r"precious exists, but has no lab\.json.*delete the directory"):
+        LabDirectory("precious", tmp_path).create(LabFacts("precious", "t"))
 
 
 def test_written_files_are_private_and_whole(tmp_path: Path) -> None:
