@@ -44,6 +44,7 @@ _EGRESS_FIELDS: dict[str, tuple[int, Callable[[int], int]]] = {
 _MASKED = re.compile(r"(?:(reg8|ct_mark)=|set_field:)(0x\w+)/0x\w+(?(1)|->(reg8|ct_mark)\b)")
 # A staged table has no name in OVS, and uses the priorities of the table that it mirrors.
 _MIRRORED = {str(number): table.name.removeprefix("Staged") for number, table in enumerate(STAGED, 240)}
+_SUBNET_LENGTH = re.compile(r"/(?!32\b|128\b)[1-9]")
 _REDIRECT = re.compile(r"table=TrafficControl,.*reg1=(\w+).*clone\(set_field:([\w:]+)->eth_src")
 _PATTERNS = [
     (
@@ -115,7 +116,13 @@ class Names:
         line = _MASKED.sub(self._name_egress_number, line)
         for kind, pattern, base in _PATTERNS:
             line = pattern.sub(partial(_name_number, self._numbers[kind], base), line)
-        return self._any_word.sub(lambda found: f"<{self._words[found[0]]}>", line)
+        return self._any_word.sub(self._name_word, line)
+
+    def _name_word(self, found: re.Match[str]) -> str:
+        name = self._words[found[0]]
+        if name.startswith("IPv") and _SUBNET_LENGTH.match(found.string, found.end()):
+            return found[0]  # a range of a pool can begin at a Pod's address
+        return f"<{name}>"
 
 
 def _name_number(names: dict[int, str], base: int, found: re.Match[str]) -> str:

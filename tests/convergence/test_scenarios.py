@@ -86,3 +86,10 @@ def test_id_is_replaced_by_its_current_owner(journal: str, flow: str, expected: 
     assert (
         Names({"conjunction-ids": journal, "egress-numbers": journal}, [], [link]).replace(flow) == expected
     )
+
+
+def test_subnet_that_begins_at_the_address_of_a_pod_is_not_replaced() -> None:
+    names = Names({}, [{"name": "db-1", "pod-name": "db", "ip-address": "10.0.0.2"}], [])
+    assert names.replace("10.0.0.2 10.0.0.2/32 10.0.0.2/31") == (
+        "<IPv4 of db/eth0> <IPv4 of db/eth0>/32 10.0.0.2/31"
+    )
