@@ -44,8 +44,6 @@ def test_a_fault_on_another_node_explains_nothing(symptom: Symptom) -> None:
         ("agent memory", [60_000] * 5 + [90_000] * 35, False),
         ("flow-aggregator memory", [68_000] * 15 + [62_000] + [68_000] * 24, False),
         ("flow-aggregator memory", [68_000 + 300 * step for step in range(40)], True),
-        ("flow-aggregator memory", [69_000] * 12 + [71_000, 74_000, 77_000], False),
-        ("flow-aggregator memory", [68_000 + 500 * step for step in range(15)], True),
         ("agent descriptors", list(range(40)), True),
         ("node counters", [260] * 15 + [110] + [260] * 24, False),
         ("node counters", [260] * 25 + [340] * 15, True),

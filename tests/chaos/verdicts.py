@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -108,14 +109,10 @@ def _exception(symptom: Symptom, route: Route, fault: Fault) -> str | None:
 def levels(name: str, values: Sequence[int]) -> tuple[int, int]:
     """Return the minimums of the second and the last quarter, which ignores warm-up and peaks.
 
-    Counter flows also have dips, because outages end connections, so their medians are compared. DuckDB gives
-    the aggregator's memory rare dips and frequent peaks, so its lower quartiles are compared.
+    Two measurements also have dips, so their medians are compared: counter flows, because outages end
+    connections, and the aggregator's memory, because DuckDB releases some at irregular times.
     """
-    rank = 0.5 if name.endswith(" counters") else 0.25 if name == f"{AGGREGATOR} memory" else 0.0
-
-    def level(part: Sequence[int]) -> int:
-        return sorted(part)[int(rank * (len(part) - 1))]
-
+    level = statistics.median_low if name.endswith((" counters", f"{AGGREGATOR} memory")) else min
     quarter = max(1, len(values) // 4)
     return level(values[quarter : 2 * quarter] or values), level(values[-quarter:])
 
