@@ -224,6 +224,7 @@ def down(name: str, everything: bool) -> None:
     chosen = [Lab(directory.name) for directory in labs()] if everything else ClusterSet(name).clusters[::-1]
     if not chosen:
         say("there is no lab")
+    failures = []
     for lab in chosen:
         report = lab.down(say)
         for command in report.killed:
@@ -231,11 +232,14 @@ def down(name: str, everything: bool) -> None:
         for namespace in report.spared:
             say(f"the network namespace {namespace} is not the one this lab made, and stays")
         if lab.directory.exists:
-            raise LabError(
+            failures.append(
                 f"the lab {lab.name!r} is stopped, but some files in {lab.directory.path} cannot be deleted. "
-                "Unmount them or correct their permissions, and run this command again"
+                f"Unmount them or correct their permissions, and run `antrea-lab down --name {lab.name}`"
             )
-        say(f"the lab {lab.name!r} is gone")
+        else:
+            say(f"the lab {lab.name!r} is gone")
+    if failures:
+        raise LabError("\n".join(failures))
 
 
 @main.command()

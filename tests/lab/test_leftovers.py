@@ -37,8 +37,8 @@ def namespace(directory: LabDirectory) -> Iterator[str]:
     subprocess.run(["ip", "netns", "del", directory.control_netns], capture_output=True)
 
 
-def down() -> Result:
-    return CliRunner().invoke(main, "down")
+def down(*flags: str) -> Result:
+    return CliRunner().invoke(main, ["down", *flags])
 
 
 def test_file_of_a_half_deleted_namespace_is_removed(namespace: str) -> None:
@@ -59,12 +59,15 @@ def test_another_namespace_with_the_same_name_stays(namespace: str) -> None:
     assert netns.inode(namespace) is not None
 
 
-def test_down_fails_while_a_directory_is_mounted_and_can_be_repeated(directory: LabDirectory) -> None:
+def test_mounted_directory_fails_only_its_own_lab_until_it_is_unmounted(directory: LabDirectory) -> None:
+    later = LabDirectory("other")
+    later.create(LabFacts("other", new_token()))
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", directory.api], check=True)
     try:
-        done = down()
+        done = down("--all")
     finally:
         subprocess.run(["umount", directory.api], check=True)
     assert (done.exit_code, "cannot be deleted" in done.stderr) == (1, True), done.stderr
+    assert not later.path.exists()
     assert down().exit_code == 0
     assert not directory.path.exists()
