@@ -49,6 +49,11 @@ class ListedEgress(MovingEgress):
         running = self.call(lambda client: self.lab.wait_pods_ready(client, list(keys.values()), TIMEOUT))
         self.pods = sorted(running, key=lambda pod: pod.node)
 
+    def add_unselected_pod(self, node):
+        key = f"default/{self.name}-unselected"
+        self.apply([pods.pod(key, node=node)])
+        return self.call(lambda client: self.lab.wait_pods_ready(client, [key], TIMEOUT))[0]
+
     def lists(self, pools):
         pairs = [(ip, f"{self.name}-{pool}") for pool in pools for ip in self.ips[pool]]
         return {"egressIPs": [ip for ip, _ in pairs], "externalIPPools": [pool for _, pool in pairs]}
@@ -221,9 +226,7 @@ def assert_open_connections_lose_a_wrong_address(egress):
     with inside(egress.pods[0].netns):
         families = (socket.AF_INET6 if ":" in server else socket.AF_INET for server in egress.servers)
         sockets = [egress.enter_context(socket.socket(family, UDP)) for family in families]
-    key = f"default/{egress.name}-unselected"
-    egress.apply([pods.pod(key, node="node-1")])
-    (unselected,) = egress.call(lambda client: egress.lab.wait_pods_ready(client, [key], TIMEOUT))
+    unselected = egress.add_unselected_pod("node-1")
     (idle, _), bystander = (
         egress.connect_from(pod, OUTSIDE[4], TCP, fresh_port()) for pod in (egress.pods[0], unselected)
     )

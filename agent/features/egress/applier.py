@@ -50,7 +50,11 @@ class Applier:
         self.resync = True  # whether the next pass applies the host's state even if it seems unchanged
         self._resolver, self._handover = resolver, handover
         self._connections = EgressConnections(
-            datapath.conntrack, resolver.interfaces, lambda: self.usages, recent_ips
+            datapath.conntrack,
+            resolver.interfaces,
+            lambda: self.usages,
+            recent_ips,
+            masquerades=datapath.masquerades,
         )
         self._excepted: frozenset[IPNetwork] | None = None  # as installed in flows
         self._tunnelled: set[IPAddress] = set()  # those whose next hops were awaited

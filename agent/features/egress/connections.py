@@ -10,6 +10,7 @@ If the Egress IP is remote, only the bridge has an entry. Its label identifies t
 from __future__ import annotations
 
 import functools
+import socket
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
@@ -25,7 +26,10 @@ from agent.net.packet import address
 
 
 class EgressConnections:
-    """A conntrack check. ``usages`` returns the decisions whose flows OVS may have, newest first."""
+    """A conntrack check. ``usages`` returns the decisions whose flows OVS may have, newest first.
+
+    ``masquerades`` is whether Pods without an Egress leave with an address of the host.
+    """
 
     def __init__(
         self,
@@ -33,7 +37,10 @@ class EgressConnections:
         interfaces: InterfaceStore,
         usages: Callable[[], Sequence[Usage]],
         recent_ips: Path | None = None,
+        *,
+        masquerades: bool = True,
     ) -> None:
+        self._masquerades = masquerades
         self._recent = RecentIPs(recent_ips)
         self._interfaces = interfaces
         self._usages = usages
@@ -80,11 +87,20 @@ class EgressConnections:
         def keys(source: bytes, destination: bytes) -> set[int]:
             return {tunnel_key(address(ip)[0]) for ips in expected(source, destination) for ip in ips}
 
+        host_source = functools.cache(_host_source)
+
+        def is_valid(entry: Entry) -> bool:
+            choices, used = expected(entry.source, entry.destination), entry.reply_to
+            if any(used in ips for ips in choices):
+                return True
+            may_be_masqueraded = self._masquerades and used in self._host_ips and not all(choices)
+            return may_be_masqueraded and used == host_source(entry.destination)
+
         def judge_label(entry: Entry) -> Correction | None:
             if not (entry.source in pods and entry.label(r.HAS_EGRESS_IP_LABEL) and entry.is_open_tcp):
                 return None
-            is_valid = entry.label(r.EGRESS_IP_LABEL) in keys(entry.source, entry.responder)
-            return None if is_valid else Correction.END
+            has_valid_key = entry.label(r.EGRESS_IP_LABEL) in keys(entry.source, entry.responder)
+            return None if has_valid_key else Correction.END
 
         def judge(entry: Entry) -> Correction | None:
             if entry.zone in BRIDGE_ZONES:
@@ -102,11 +118,22 @@ class EgressConnections:
                 return None
             if entry.source not in pods:
                 return None if used in existing or used in self._host_ips else Correction.DELETE
-            if any(used in ips for ips in expected(entry.source, entry.destination)):
+            if is_valid(entry):
                 return None
             return Correction.END if entry.is_open_tcp else Correction.DELETE
 
         return judge
+
+
+def _host_source(destination: bytes) -> bytes | None:
+    """Return the source address that the host chooses for a destination, or None if it has no route."""
+    family = socket.AF_INET if len(destination) == 4 else socket.AF_INET6
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as sock:
+            sock.connect((socket.inet_ntop(family, destination), 0))  # sends no packet
+            return socket.inet_pton(family, sock.getsockname()[0])
+    except OSError:
+        return None
 
 
 async def flush_returning(reconciler: ConntrackReconciler, ips: Collection[IPAddress]) -> None:

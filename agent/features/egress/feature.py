@@ -185,7 +185,17 @@ def _datapath(
     routes = EgressRoutes(netlink, node, crossing.rule_match, concern)
     carry = _carry(agent, flows)
     return Datapath(
-        host, routes, source_nat, flows, crossing, programmer, ends, carry, agent.conntrack, flows.build
+        host,
+        routes,
+        source_nat,
+        flows,
+        crossing,
+        programmer,
+        ends,
+        carry,
+        agent.conntrack,
+        flows.build,
+        masquerades=not node.no_snat,
     ), source_nat
 
 

@@ -146,3 +146,4 @@ class Datapath(msgspec.Struct, frozen=True):
     conntrack: ConntrackReconciler = msgspec.field(default_factory=ConntrackReconciler)
     build_flows: Callable[[Collection[LocalIP], Collection[PodEgress]], Iterable[None]] = lambda ips, pods: ()
     """Does most of the work of ``flows.apply`` beforehand, in steps."""
+    masquerades: bool = True  # whether Pods without an Egress leave with an address of the host
