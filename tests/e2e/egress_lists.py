@@ -50,7 +50,7 @@ class ListedEgress(MovingEgress):
         self.pods = sorted(running, key=lambda pod: pod.node)
 
     def add_unselected_pod(self, node):
-        key = f"default/{self.name}-unselected"
+        key = f"default/{self.name}-unselected-{node}"
         self.apply([pods.pod(key, node=node)])
         return self.call(lambda client: self.lab.wait_pods_ready(client, [key], TIMEOUT))[0]
 

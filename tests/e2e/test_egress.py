@@ -31,7 +31,7 @@ from lab.addressing import OUTSIDE
 from lab.handle import Lab
 from lab.inventory import LabPod
 from tests.e2e.egress_lists import SCENARIOS, ListedEgress, assert_connections_keep_their_address, exchange
-from tests.e2e.handover import TCP, UDP, MovingEgress, deliver, keeping_busy
+from tests.e2e.handover import TCP, MovingEgress, deliver, keeping_busy
 from tests.e2e.tunnelport import assert_tunnel_port_is_reserved
 from tests.support.lab import running_lab
 from tests.support.patience import stretched
@@ -249,9 +249,9 @@ def test_a_new_address_in_ipv4_mapped_form_works_and_resets_idle_connections(lab
 def test_an_egress_with_a_nodes_own_address_leaves_its_connections_alone(lab: Lab) -> None:
     with ListedEgress(lab, "own", ["172.31.0.169"], ["172.31.0.179"]) as egress:
         egress.prepare()
-        bystander = egress.add_unselected_pod("node-1")
-        pairs = [egress.connect_from(bystander, OUTSIDE[4], kind, fresh_port()) for kind in (TCP, UDP)]
         selected, _ = egress.connect_from(egress.pods[0], OUTSIDE[4], TCP, fresh_port())
+        egress.pods = [egress.add_unselected_pod(node) for node in ("node-1", "node-2")]
+        pairs = egress.connections()
         egress.add("own", egressIP="172.31.0.1", appliedTo={})
         wait_until(egress.owners, equals={"node-1"}, timeout=120)
 

@@ -10,7 +10,6 @@ If the Egress IP is remote, only the bridge has an entry. Its label identifies t
 from __future__ import annotations
 
 import functools
-import socket
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
@@ -21,6 +20,7 @@ from agent.datapath.pipeline import registers as r
 from agent.features.egress.mark_flows import tunnel_key
 from agent.features.egress.recent_ips import RecentIPs
 from agent.features.egress.usage import Usage
+from agent.host.masquerade_source import masquerade_source
 from agent.net.model import IPAddress
 from agent.net.packet import address
 
@@ -87,14 +87,17 @@ class EgressConnections:
         def keys(source: bytes, destination: bytes) -> set[int]:
             return {tunnel_key(address(ip)[0]) for ips in expected(source, destination) for ip in ips}
 
-        host_source = functools.cache(_host_source)
+        @functools.cache
+        def masqueraded_as(destination: bytes) -> bytes | None:
+            ip = masquerade_source(address(destination)[0])
+            return ip.packed if ip else None
 
         def is_valid(entry: Entry) -> bool:
             choices, used = expected(entry.source, entry.destination), entry.reply_to
             if any(used in ips for ips in choices):
                 return True
             may_be_masqueraded = self._masquerades and used in self._host_ips and not all(choices)
-            return may_be_masqueraded and used == host_source(entry.destination)
+            return may_be_masqueraded and used == masqueraded_as(entry.destination)
 
         def judge_label(entry: Entry) -> Correction | None:
             if not (entry.source in pods and entry.label(r.HAS_EGRESS_IP_LABEL) and entry.is_open_tcp):
@@ -123,17 +126,6 @@ class EgressConnections:
             return Correction.END if entry.is_open_tcp else Correction.DELETE
 
         return judge
-
-
-def _host_source(destination: bytes) -> bytes | None:
-    """Return the source address that the host chooses for a destination, or None if it has no route."""
-    family = socket.AF_INET if len(destination) == 4 else socket.AF_INET6
-    try:
-        with socket.socket(family, socket.SOCK_DGRAM) as sock:
-            sock.connect((socket.inet_ntop(family, destination), 0))  # sends no packet
-            return socket.inet_pton(family, sock.getsockname()[0])
-    except OSError:
-        return None
 
 
 async def flush_returning(reconciler: ConntrackReconciler, ips: Collection[IPAddress]) -> None:
