@@ -60,14 +60,21 @@ def _set_keys(row: Any, column: str, wanted: Mapping[str, str | None]) -> None:
         setattr(row, column, present)
 
 
-def ensure_bridge(name: str, columns: Mapping[str, Any]) -> Callable[[Any], BaseCommand]:
-    """Ensure that the bridge exists with these columns, preserving external_ids and other_config."""
+def ensure_bridge(
+    name: str, columns: Mapping[str, Any], initial_columns: Mapping[str, Any] = {}
+) -> Callable[[Any], BaseCommand]:
+    """Ensure that the bridge exists with these columns, preserving external_ids and other_config.
+
+    ``initial_columns`` are set only if this command creates the bridge. The caller cannot tell in advance,
+    because another client may add or delete the bridge before the transaction runs.
+    """
 
     def run(api: Any, txn: Any) -> None:
         bridge = _find(api, "Bridge", name)
         if bridge is None:
             bridge = txn.insert(api.tables["Bridge"])
             bridge.name = name
+            _set(bridge, initial_columns)
             root = next(iter(api.tables["Open_vSwitch"].rows.values()))
             root.addvalue("bridges", bridge)
         _set(bridge, columns)
@@ -75,10 +82,12 @@ def ensure_bridge(name: str, columns: Mapping[str, Any]) -> Callable[[Any], Base
     return _command(run)
 
 
-def delete_bridge(name: str) -> Callable[[Any], BaseCommand]:
+def delete_bridge(name: str, external_ids: Mapping[str, str] = {}) -> Callable[[Any], BaseCommand]:
+    """Delete the bridge, if it exists and has these external_ids."""
+
     def run(api: Any, txn: Any) -> None:
         bridge = _find(api, "Bridge", name)
-        if bridge is not None:
+        if bridge is not None and external_ids.items() <= bridge.external_ids.items():
             for root in api.tables["Open_vSwitch"].rows.values():
                 root.delvalue("bridges", bridge)
 

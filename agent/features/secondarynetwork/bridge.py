@@ -115,10 +115,9 @@ class SecondaryBridge:
             await self._host.run(mark)
 
     def _commands(self, spec: BridgeSpec, ports: Mapping[str, _Port]) -> Iterable[Command]:
-        columns: dict[str, Any] = {"mcast_snooping_enable": spec.multicast_snooping}
-        if self._database.find("Bridge", spec.name) is None:  # an administrator's bridge is never deleted
-            columns |= {"datapath_type": self._primary.datapath_type, "external_ids": {TYPE: OWNED}}
-        yield commands.ensure_bridge(spec.name, columns)
+        # Only a bridge that the agent creates is marked, so an administrator's bridge is never deleted.
+        initial = {"datapath_type": self._primary.datapath_type, "external_ids": {TYPE: OWNED}}
+        yield commands.ensure_bridge(spec.name, {"mcast_snooping_enable": spec.multicast_snooping}, initial)
         for name, port in ports.items():
             yield commands.ensure_port(spec.name, name, {"type": ""}, port.external_ids, port.columns)
 
@@ -159,7 +158,7 @@ class SecondaryBridge:
                 elif bridge.name != name or port.external_ids != ports[port.name].external_ids:
                     await close_port(bridge, port.name)
             if bridge.name != name and row["external_ids"].get(TYPE) == OWNED:
-                await self._database.transact(commands.delete_bridge(bridge.name))
+                await self._database.transact(commands.delete_bridge(bridge.name, {TYPE: OWNED}))
 
 
 def _is_foreign_link(ipr: IPRoute, name: str) -> bool:
