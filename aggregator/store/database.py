@@ -31,6 +31,7 @@ HEADROOM = (
     40 << 20
 )  # for the write-ahead log with one batch, and for what a checkpoint writes before it frees
 LOG_BYTES = 16 << 20  # of the write-ahead log, before a checkpoint
+LARGE_BATCH = 1 << 20  # bytes; after such a batch, DuckDB keeps freed memory for the next one
 ANSWER_BYTES = 16 << 20  # of the texts in an answer that have no bound of their own
 # DuckDB has one exception for a damaged file, a locked one and a full disk.
 _DAMAGE = re.compile(
@@ -64,6 +65,7 @@ class Database:
     def append(self, chunks: Sequence[bytes], now: float) -> None:
         self.trim(now)
         with self._open() as database, columnar.selection(chunks) as records:
+            _keep_freed_memory(database, keep=sum(map(len, chunks)) >= LARGE_BATCH)
             # Derive it from the clock, so that watchers miss nothing if the file was lost.
             base = max(self.newest, int(now * 1e6))
             added = f"{base} + row_number() OVER () AS sequence, {int(now)} AS received"
@@ -87,6 +89,7 @@ class Database:
         with self._open() as database:
             if abs(now - self._trimmed) < min(60, self._retention) and _size(self._log) < LOG_BYTES:
                 return
+            _keep_freed_memory(database, keep=False)
             database.execute(f"DELETE FROM flows WHERE received < {int(now - self._retention)}")
             while True:
                 database.execute("CHECKPOINT")
@@ -165,6 +168,15 @@ class Database:
             self.path.replace(aside)
             Path(f"{aside}.wal").unlink(missing_ok=True)
             self._log.replace(f"{aside}.wal")
+
+
+def _keep_freed_memory(database: duckdb.DuckDBPyConnection, *, keep: bool) -> None:
+    """Choose whether DuckDB keeps freed memory for reuse, or returns it to the kernel at once.
+
+    Keeping it makes large batches faster, but holds a varying amount that a quiet store does not need.
+    """
+    setting = "allocator_bulk_deallocation_flush_threshold"
+    database.execute(f"RESET {setting}" if keep else f"SET {setting} = '0B'")
 
 
 def _one(database: duckdb.DuckDBPyConnection, sql: str) -> Any:

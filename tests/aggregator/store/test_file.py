@@ -25,6 +25,7 @@ from apis.flow.record import Flow
 from tests.aggregator.store.shop import HTTP, NASTY, NOW, flow, put
 from tests.support.smalldisk import small_disk
 
+ROOT = Path(__file__).parents[3]
 DATA = Path(__file__).parents[2] / "data"
 
 
@@ -81,6 +82,31 @@ async def test_full_store_deletes_oldest_flows_to_stay_within_max_size(tmp_path:
     kept = sorted(await ports(store, top="bytes"))
     assert 0 < kept[0] < 19
     assert kept == list(range(kept[0], 20))
+
+
+async def memory_around_a_burst(folder: Path) -> tuple[int, int]:
+    """Return this process's anonymous memory in KiB before a burst of flows, and a minute after it."""
+
+    def used() -> int:
+        return int(Path("/proc/self/status").read_text().partition("RssAnon:")[2].split()[0])
+
+    now = NOW
+    store = store_in(folder, lambda: now)
+    await put(store, flow())
+    before = used()
+    for _ in range(6):
+        await put(store, *(flow(port=port) for port in range(10_000)))
+    now += 61
+    await store.flush()
+    return before, used()
+
+
+@pytest.mark.daemons  # starts a process, whose heap no other test has used
+def test_a_quiet_store_returns_the_memory_of_a_burst(tmp_path: Path) -> None:
+    call = f"memory_around_a_burst(pathlib.Path({str(tmp_path)!r}))"
+    program = f"import asyncio, pathlib; from {__name__} import *; print(*asyncio.run({call}))"
+    before, after = map(int, subprocess.check_output([sys.executable, "-c", program], cwd=ROOT).split())
+    assert after - before < 20 << 10
 
 
 @pytest.mark.daemons  # writes too much for the unit tier
