@@ -12,7 +12,7 @@ import asyncio
 import struct
 import sys
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -23,6 +23,7 @@ from h2.connection import H2Connection
 from h2.exceptions import ProtocolError, StreamClosedError
 from h2.settings import SettingCodes, Settings
 
+from runtime.http2 import CONTINUATION, DATA, FRAME_HEADER, MAX_FRAME, frames
 from runtime.pace import Pace
 
 MAX_MESSAGE = 4 << 20
@@ -32,13 +33,10 @@ RESOURCE_EXHAUSTED, UNIMPLEMENTED, INTERNAL = 8, 12, 13
 
 _PREFACE = 24  # bytes
 _WINDOW = 1 << 18  # flow control window
-_MAX_FRAME = 1 << 16  # largest accepted frame
 _MAX_HEADERS = 1 << 14  # for all non-DATA frames: h2 parses them in one step, at up to 2 µs a byte
-_DATA, _CONTINUATION = 0, 9  # types of frames
 _SENT_FRAME = 1 << 14  # the frame size that every peer accepts
-_FRAME = struct.Struct("!IBI")  # length << 8 | type, flags, stream
 _PREFIX = struct.Struct("!BI")  # of a message: compressed, length
-_PING = _FRAME.pack(8 << 8 | 6, 0, 0)  # the header of a valid PING request
+_PING = FRAME_HEADER.pack(8 << 8 | 6, 0, 0)  # the header of a valid PING request
 _SLOW_SECONDS = 0.05  # after which a handler no longer delays PINGs
 _READ_AHEAD = 4 * _WINDOW  # bytes: more than a peer that obeys flow control sends during one handler
 _CUT = "the call has ended in the middle of a message"
@@ -143,14 +141,14 @@ class GRPCConnection:
         self._methods = methods
         self._refused = refused
         self._http = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
-        self._http.max_inbound_frame_size = _MAX_FRAME
+        self._http.max_inbound_frame_size = MAX_FRAME
         self._inbox = _Inbox()
         self._streams: dict[int, _Stream] = {}
         self._unsent: dict[int, bytes] = {}  # response data waiting for flow control
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Serve until the peer disconnects. Raises OSError, also if the peer does not speak HTTP/2."""
-        sizes = {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: _MAX_FRAME}
+        sizes = {SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW, SettingCodes.MAX_FRAME_SIZE: MAX_FRAME}
         # Send the stream limit in the first SETTINGS: if it comes later, grpcio fails its queued calls.
         self._http.local_settings = Settings(False, {**sizes, SettingCodes.MAX_CONCURRENT_STREAMS: MAX_CALLS})
         self._http.initiate_connection()
@@ -181,8 +179,8 @@ class GRPCConnection:
             pace = Pace()
             # One by one: h2 forgets a stream at its reset, and gives no events where a later frame is wrong.
             while frame := inbox.pop():
-                block = len(frame) - _FRAME.size + (block if frame[3] == _CONTINUATION else 0)
-                if block > _MAX_HEADERS and frame[3] != _DATA:
+                block = len(frame) - FRAME_HEADER.size + (block if frame[3] == CONTINUATION else 0)
+                if block > _MAX_HEADERS and frame[3] != DATA:
                     raise ProtocolError(f"headers or settings have more than {_MAX_HEADERS} bytes")
                 for event in self._http.receive_data(frame):
                     if isinstance(event, events.ConnectionTerminated):
@@ -279,31 +277,6 @@ class GRPCConnection:
             self._unsent[number] = data
         else:
             self._http.send_headers(number, [("grpc-status", "0")], end_stream=True)
-
-
-def frames(received: bytearray) -> Iterator[bytes]:
-    """Remove and yield the complete frames. Raises ProtocolError.
-
-    Adjacent flagless DATA frames of one stream are merged, because h2 takes 20 µs per frame.
-    """
-    data, at, end, unpack = bytes(received), 0, len(received), _FRAME.unpack_from
-    while at + 9 <= end:
-        head, flags, stream = unpack(data, at)
-        if (length := head >> 8) > _MAX_FRAME:
-            raise ProtocolError(f"a frame has more than {_MAX_FRAME} bytes")
-        if at + 9 + length > end:
-            break
-        kind, parts = head & 0xFF, [data[at + 9 : at + 9 + length]]
-        at += 9 + length
-        while not (kind or flags) and (start := at + 9) <= end:
-            head, flagged, number = unpack(data, at)
-            more = head >> 8
-            if head & 0xFF or flagged or number != stream or length + more > _MAX_FRAME or start + more > end:
-                break
-            at, length = start + more, length + more
-            parts.append(data[start:at])
-        yield _FRAME.pack(length << 8 | kind, flags, stream) + b"".join(parts)
-    del received[:at]
 
 
 def _messages(received: bytearray) -> list[bytes]:

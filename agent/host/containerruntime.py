@@ -26,6 +26,7 @@ from google.protobuf.message import DecodeError
 
 from agent.host.cri_pb2 import StatusRequest, StatusResponse
 from agent.host.files import resolve_in_root
+from runtime import http2
 
 CONTAINERD, CRI_O = "containerd", "CRI-O"
 _TIMEOUT = 20.0  # seconds
@@ -156,7 +157,8 @@ def _query_cri_o(connection: socket.socket) -> tuple[object, object]:
 
 def _call(connection: socket.socket, method: str, request: bytes) -> bytes:
     """Make one gRPC call. grpcio would add its threads and memory to every agent."""
-    client, body = h2.connection.H2Connection(), b""
+    client, received, body = h2.connection.H2Connection(), bytearray(), b""
+    client.max_inbound_frame_size = http2.MAX_FRAME
     client.initiate_connection()
     target = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": method}
     client.send_headers(1, [*target.items(), ("content-type", "application/grpc"), ("te", "trailers")])
@@ -165,7 +167,8 @@ def _call(connection: socket.socket, method: str, request: bytes) -> bytes:
         connection.sendall(client.data_to_send())
         if not (data := connection.recv(65536)):
             raise ConnectionError("it closed the connection")
-        for event in client.receive_data(data):
+        received += data
+        for event in client.receive_data(b"".join(http2.frames(received))):
             if isinstance(event, h2.events.DataReceived):
                 body += event.data
                 client.acknowledge_received_data(event.flow_controlled_length, 1)

@@ -162,6 +162,12 @@ async def test_what_came_before_the_end_counts(server, ending, refusals):
     assert (server.taken, len(server.refused)) == ([b"hi", b"hi"], refusals)
 
 
+async def test_extension_frames_are_ignored(server):
+    extensions = b"".join(frame(kind, 0, 0, b"\0\0\0\1") for kind in range(10, 256))
+    assert await send(server, CALL + extensions + frame(0, 1, 1, MESSAGE)) is None
+    assert server.taken == [b"hi"]
+
+
 async def test_the_first_settings_have_the_limit_of_calls(server):
     reader, writer = await asyncio.open_unix_connection(server.path)
     writer.write(PREFACE)

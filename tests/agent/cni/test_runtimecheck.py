@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.core.cni.plugin import frame
 from agent.core.cni.runtimecheck import RuntimeCheck
 from agent.host import containerruntime
 from agent.host.files import resolve_in_root
@@ -165,6 +166,24 @@ def test_endless_response_times_out(host: Path, monkeypatch: pytest.MonkeyPatch)
         threading.Thread(target=server.handle_request, daemon=True).start()
         with pytest.raises(containerruntime.RuntimeQueryError, match="timed out"):
             containerruntime.ContainerRuntime("containerd", "/socket", host).cni_directories()
+
+
+def test_call_reads_a_response_in_several_frames_between_extension_frames(host: Path) -> None:
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            start = frame(4, 0, 0, b"") + frame(4, 1, 0, b"") + frame(1, 4, 1, b"\x88")  # status 200
+            extensions = b"".join(frame(kind, 0, 0, b"") for kind in range(10, 256))
+            data = frame(0, 0, 1, (20_000).to_bytes(5)) + frame(0, 0, 1, b"x" * 10_000) * 2
+            self.request.sendall(start + extensions + data + frame(0, 1, 1, b""))
+            with suppress(OSError):
+                while self.request.recv(1000):
+                    pass
+
+    with socketserver.UnixStreamServer(str(host / "socket"), Handler) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        assert (
+            containerruntime.ContainerRuntime("containerd", "/socket", host).call("Status") == b"x" * 20_000
+        )
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
