@@ -74,7 +74,6 @@ type agent struct {
 // startAgents replaces the running agents. The new ones all connect at once.
 func startAgents(command Command) (Answer, error) {
 	running.stop()
-	changer = nil // kube-apiserver closes this connection if the agents take long to connect
 	for _, a := range running.agents {
 		a.client.CloseIdleConnections()
 	}

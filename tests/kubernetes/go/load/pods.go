@@ -72,7 +72,6 @@ func countPods(Command) (Answer, error) {
 func stopPods(Command) (Answer, error) {
 	c := churning
 	c.stop()
-	changer = nil // kube-apiserver may have closed this idle connection
 	c.pods.Wait()
 	return Answer{"pods": c.started, "waits": c.waits, "held": c.held, "refused": c.refused}, c.err
 }

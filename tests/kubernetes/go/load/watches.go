@@ -181,16 +181,24 @@ func follow(stream *frames, path string) {
 }
 
 var changer *connection
+var changerUsed time.Time
+
+// maxIdle is well below the 90 seconds after which kube-apiserver closes an idle connection.
+const maxIdle = 30 * time.Second
 
 // change makes one request, and waits until the watches that are open have the event that follows from it.
 // Seconds since the request: its answer, the first event, the last.
 func change(command Command) (Answer, error) {
 	var err error
-	if changer == nil || changer.target != command.Target {
+	if changer == nil || changer.target != command.Target || time.Since(changerUsed) > maxIdle {
+		if changer != nil {
+			changer.close()
+		}
 		if changer, err = dial(command.Target); err != nil {
 			return nil, err
 		}
 	}
+	changerUsed = time.Now()
 	waiting := &event{needle: []byte(command.Needle), expect: command.Expect, done: make(chan struct{})}
 	if waiting.expect == 0 {
 		opened.Lock()
