@@ -19,8 +19,9 @@ from tests.chaos import stages
 from tests.chaos.schedule import CONTROLLERS, LONG_LIVED, NODES
 
 _COUNTER = re.compile(r" table=23[89],")  # the flow exporter's, which come and go with connections
-# Egress exempts two Nodes with neighboring addresses in one flow. It counts twice, because addresses change.
-_TWO_NODES = re.compile(r",nw_dst=172\.31\.0\.\d+/31 ")
+# Egress exempts two Nodes with neighboring addresses or Pod CIDRs in one flow. It counts twice, because
+# faults change both.
+_TWO_NODES = re.compile(r",nw_dst=(172\.31\.0\.\d+/31|10\.10\.\d+\.0/23) ")
 # Whether a Node has a flow for these addresses depends on the DNS responses that it has seen.
 _RESOLVED = (stages.CACHED, *stages.ROTATING, outside_address(4))
 _LEARNED = re.compile(rf",nw_dst=({'|'.join(map(re.escape, _RESOLVED))}) actions=conjunction")
