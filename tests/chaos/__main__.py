@@ -47,7 +47,10 @@ def main(argv: list[str] | None = None) -> int:
     for kind in [*(options.faults or ()), *(fault.kind for each in replayed for fault in each.faults)]:
         if kind not in kinds:
             parser.error(f"the fault {kind} works only with --multicluster")
-    episodes = replayed or schedule.episodes(options.seed, options.faults or kinds)
+    if not all(map(options.mode.has_targets_of, replayed)):
+        parser.error("--replay: antrea-bgp does not run with --multicluster")
+    drawn = schedule.episodes(options.seed, options.faults or kinds)
+    episodes = replayed or filter(options.mode.has_targets_of, drawn)
     if options.list is not None:
         print(*itertools.islice(episodes, max(0, options.list)), sep="\n")
         return 0

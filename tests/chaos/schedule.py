@@ -58,6 +58,10 @@ class Mode(enum.StrEnum):
     def kinds(self) -> tuple[str, ...]:
         return tuple(TARGETS) if self is Mode.MULTICLUSTER else SINGLE_CLUSTER_KINDS
 
+    def has_targets_of(self, episode: Episode) -> bool:
+        """A ClusterSet lab runs no BGP speakers."""
+        return self is not Mode.MULTICLUSTER or not any("bgp" in fault.target for fault in episode.faults)
+
 
 @dataclass(frozen=True)
 class Fault:

@@ -32,6 +32,12 @@ def test_only_the_selected_kinds_occur() -> None:
     assert {fault.kind for episode in selected for fault in episode.faults} == {"kill", "freeze"}
 
 
+def test_a_clusterset_has_no_bgp_speaker_to_kill(capsys: pytest.CaptureFixture[str]) -> None:
+    for mode, is_killed in ("--no-encap", True), ("--multicluster", False):
+        assert main([mode, "--faults", "kill", "--list", "50"]) == 0
+        assert ("antrea-bgp" in capsys.readouterr().out) == is_killed
+
+
 def test_measured_processes_are_never_restarted() -> None:
     faults = [Fault(kind, target) for kind, targets in TARGETS.items() for target in targets]
     assert [fault for fault in faults for process in LONG_LIVED if expected_restarts(fault, process)] == []

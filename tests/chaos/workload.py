@@ -7,7 +7,7 @@ from dataclasses import replace
 from client.resources import EGRESSES, SERVICES
 from client.resources import PODS as POD_OBJECTS
 from client.rest import RestClient
-from lab import apply
+from lab import apply, gates
 from lab.clusterset import ClusterSet
 from lab.errors import LabError
 from lab.handle import Lab
@@ -63,6 +63,8 @@ class Workload:
         """Create everything except the policies."""
         await apply_manifest(self._client, "features.yaml")
         await apply_manifest(self._client, "networks.yaml")
+        if gates.has_bgp(self._lab.directory.facts()):
+            await apply_manifest(self._client, "bgp.yaml")
         await require("the permanent Pods", self.restore_pods)
         if self._mode is not Mode.BRIDGING:
             await netns.batch(self._lab.directory.control_netns, f"address add {PARTNER_SERVER} dev lo\n")

@@ -61,15 +61,6 @@ spec:
   egressIP: 172.31.0.139
   destinations: [{cidr: 172.31.0.192/26, except: [172.31.0.240/28]}]
 ---
-apiVersion: crd.antrea.io/v1alpha1
-kind: BGPPolicy
-metadata: {name: rack}
-spec:
-  nodeSelector: {}
-  localASN: 64512
-  advertisements: {pod: {}, service: {ipTypes: [ExternalIP]}}
-  bgpPeers: [{address: 172.31.0.254, asn: 65000}]
----
 apiVersion: crd.antrea.io/v1alpha2
 kind: TrafficControl
 metadata: {name: mirror}
