@@ -3,8 +3,8 @@
     python -m benchmarks.cluster [--only ROW] [--json FILE] [--scale F] [--nodes N] [--keep DIR] [--repeat N]
                                  [--upstream DIR]
 
-The cluster has 25,000 Namespaces, 100,000 Pods on 1,000 nodes and 75,000 policies. Populating it takes about
-four minutes on two idle cores; ``--keep DIR`` saves etcd's data for reuse.
+The cluster has 25,000 Namespaces, 100,000 Pods on 1,000 nodes and 75,000 policies. Populating it takes four
+to twelve minutes on two idle cores; ``--keep DIR`` saves etcd's data for reuse.
 
 - **start**: median seconds from exec until the state is computed, peak RSS, and both processes' CPU time.
   *API alone* is the time kube-apiserver takes to send the same lists to a client that discards them; *API
