@@ -132,12 +132,20 @@ class EgressReconciler:
 
     def may_be_strict(self, pod_uid: str) -> bool:
         """Return whether an Egress that has strictEnforcement, or is not known yet, selects the Pod."""
-        pods = {each.key for each in self._resolver.interfaces if pod_uid in ("", each.pod_uid)}
         known = self._resolver.egresses.objects
+        return any(name not in known or known[name].strict for name in self._selecting(pod_uid))
+
+    def lacks_egress_of(self, pod_uid: str) -> bool:
+        """Return whether the Pod is in a group whose Egress the Kubernetes API has not delivered yet."""
+        ignored = self._resolver.egresses.malformed
         return any(
-            (name not in known or known[name].strict) and not pods.isdisjoint(group)
-            for name, group in self._resolver.groups.egress_groups.items()
+            self._resolver.is_awaited(name) for name in self._selecting(pod_uid) if name not in ignored
         )
+
+    def _selecting(self, pod_uid: str) -> list[str]:
+        pods = {each.key for each in self._resolver.interfaces if pod_uid in ("", each.pod_uid)}
+        groups = self._resolver.groups.egress_groups
+        return [name for name, group in groups.items() if not pods.isdisjoint(group)]
 
     def used_by(
         self, source: IPAddress, mark: int, destination: IPAddress | None = None
@@ -164,17 +172,20 @@ class EgressReconciler:
 
     async def caught_up(self, timeout: float) -> bool:
         """Wait until all changes seen so far are reconciled; return False on timeout. After a timeout, later
-        calls do not wait until the first pass has completed.
+        calls return False at once, until the first pass has completed.
         """
-        if self._answered < self._asked and (self._expected or self.synced.is_set()):
-            passed = asyncio.Event()
-            self._after_pass[passed.set] = self._asked
-            try:
-                await wait_for(passed.wait(), timeout)
-            except TimeoutError:
-                self._after_pass.pop(passed.set, None)
-                self._expected = False
-                return False
+        if self._answered >= self._asked:
+            return True
+        if not self._expected and not self.synced.is_set():
+            return False
+        passed = asyncio.Event()
+        self._after_pass[passed.set] = self._asked
+        try:
+            await wait_for(passed.wait(), timeout)
+        except TimeoutError:
+            self._after_pass.pop(passed.set, None)
+            self._expected = False
+            return False
         return True
 
     async def reconcile(self) -> None:

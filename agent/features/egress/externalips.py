@@ -165,7 +165,9 @@ class ExternalIPs:
         """
         if self.drops is not None:
             await self.drops.install()
-        if self.egress is None or await self.egress.caught_up(PATIENCE):
+        if self.egress is None:
+            return True
+        if await self.egress.caught_up(PATIENCE) and not self.egress.lacks_egress_of(pod_uid):
             return True
         if self.egress.may_be_strict(pod_uid):
             logger.warning(

@@ -58,7 +58,8 @@ class Resolver:
         self._dirty_names: set[str] = set()
         self._dirty_ips: dict[bytes, tuple[str, str]] = {}  # with an ``Egress.age``: the oldest get the marks
         self._dirty_pods: set[Pod] = set()
-        egresses.on_object(lambda name, old, new: self._dirty_names.add(name))
+        self._deleted: set[str] = set()  # Egresses whose group stays until a controller removes it
+        egresses.on_object(self._egress_changed)
         interfaces.subscribe(self._interface_changed)
 
     def on_change(self, listener: Callable[[], None]) -> None:
@@ -102,6 +103,18 @@ class Resolver:
         """Return a snapshot. It shares the unchanged values with earlier ones, which makes comparing fast."""
         return union(part for _, part in (*sorted(self._ip_parts.items()), *sorted(self._pod_parts.items())))
 
+    def is_awaited(self, name: str) -> bool:
+        """Return whether an Egress's group has arrived before the Egress itself."""
+        is_known = name in self.egresses.objects or name in self._deleted
+        return name in self.groups.egress_groups and not is_known
+
+    def _egress_changed(self, name: str, old: Egress | None, new: Egress | None) -> None:
+        self._dirty_names.add(name)
+        if new is None and name in self.groups.egress_groups:
+            self._deleted.add(name)
+        else:
+            self._deleted.discard(name)
+
     def _interface_changed(self, change: InterfaceChange) -> None:
         self._dirty_pods.update(each.key for each in (change.old, change.new) if each)
 
@@ -116,6 +129,8 @@ class Resolver:
         before = self._members.pop(name, frozenset())
         if name in self.groups.egress_groups:
             self._members[name] = frozenset(self.groups.egress_groups[name])
+        else:
+            self._deleted.discard(name)
         for pod in before.symmetric_difference(self._members.get(name, ())):
             self._selecting[pod] ^= {name}
             self._dirty_pods.add(pod)

@@ -39,28 +39,10 @@ _REASONS_SIZE = 50_000  # characters in total; a Node's annotations are limited 
 class _WithoutAddresses(Resolver):
     """Treats every Egress as having no address. One that has not been received yet counts as strict."""
 
-    def __init__(
-        self, node: str, egresses: Informer[Egress], groups: Groups, interfaces: InterfaceStore
-    ) -> None:
-        super().__init__(node, egresses, groups, interfaces)
-        self._deleted: set[str] = set()  # Egresses whose group stays until a controller removes it
-        egresses.on_object(self._note_deletion)
-
-    def _note_deletion(self, name: str, old: Egress | None, new: Egress | None) -> None:
-        if new is None and name in self.groups.egress_groups:
-            self._deleted.add(name)
-        else:
-            self._deleted.discard(name)
-
     def _egress(self, name: str) -> Egress | None:
-        if name not in self.groups.egress_groups:
-            self._deleted.discard(name)
-            return None
-        if name in self._deleted:
-            return None
         unknown = Egress(name, "", "", "", "", "", None, EgressStatus(), strict=True)
-        known = self.egresses.objects.get(name, unknown)
-        if not known.strict:
+        known = unknown if self.is_awaited(name) else self.egresses.objects.get(name)
+        if known is None or not known.strict or name not in self.groups.egress_groups:
             return None
         return msgspec.structs.replace(unknown, created=known.created, destinations=known.destinations)
 

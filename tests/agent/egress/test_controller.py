@@ -548,7 +548,8 @@ async def test_host_is_unchanged_until_all_inputs_are_known_and_gossip_has_joine
         await world.pools.list_finished()
         await asyncio.sleep(0)
         assert not await controller.caught_up(0.01)  # a pod that starts now might be selected
-        assert await controller.caught_up(10)  # but it may take long
+        with takes(0):  # but it may take long, so the next Pod does not wait
+            assert not await controller.caught_up(10)
         await world.egresses.list_started()
         await world.egresses.list_finished()
         await world.services.list_started()

@@ -324,6 +324,23 @@ async def test_a_pod_waits_for_its_egress(agent: Agent) -> None:
     assert len(agent.world.hosts["node1"].steps) > before
 
 
+async def test_a_pod_waits_while_its_group_has_arrived_and_its_egress_has_not(agent: Agent) -> None:
+    """The Egress may be strict. The group of a deleted Egress stays until a controller removes it."""
+    ips = agent.external_ips
+    await eventually(ips.egress.synced.is_set, timeout=15, in_thread=True)
+    agent.world.pod("node1", "early")
+    agent.world.groups["node1"].egress_groups["late"] = frozenset({("default", "early")})
+    assert not await ips.before_traffic("")
+
+    spec = {"appliedTo": {"podSelector": {}}, "egressIP": "1.1.1.77", "strictEnforcement": True}
+    agent.api.create(EGRESSES.path(), manifest("Egress", "late", spec))
+    await eventually(lambda: ips.before_traffic(""), timeout=15)
+
+    agent.api.delete(EGRESSES.path("late"))
+    await eventually(lambda: not ips.egresses.objects.get("late"), timeout=15)
+    assert await ips.before_traffic("")
+
+
 async def test_without_the_kubernetes_api_addresses_stay_and_move(mortal_api: LabApi, tmp_path: Path) -> None:
     async with running(mortal_api, tmp_path) as agent:
         for name, address in (("mine", "1.1.1.1"), ("others", "1.1.1.5")):
