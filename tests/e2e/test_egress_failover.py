@@ -13,6 +13,7 @@ import pytest
 
 from agent.features.egress.ring import Ring
 from client.errors import ApiError
+from client.resources import NODES as NODE_OBJECTS
 from client.rest import RestClient
 from lab import apply, pods
 from lab.handle import Lab
@@ -220,6 +221,35 @@ def test_connections_survive_when_the_node_with_their_address_loses_power(
                     lab.power_on(home)
             wait_until(lambda: asyncio.run(all_alive(lab, home)), timeout=120)
             egress.wait_at(home)
+        exchange(pairs + idle)
+
+
+@pytest.mark.parametrize(("stays_away", "address"), [(True, "172.31.0.158"), (False, "172.31.0.159")])
+def test_connections_survive_when_the_node_with_their_address_is_deleted(
+    lab: Lab, stays_away: bool, address: str
+) -> None:
+    """Its agent still gossips, but other agents refuse a handover from it. So the standby must not wait."""
+    home, standby, _ = Ring.of(NODES).walk(address)
+    with MovingEgress(lab, f"deleted-{stays_away}".lower(), [address]) as egress:
+        egress.create(home)
+        egress.select(home, standby)
+        egress.pods = [pod for pod in egress.pods if pod.node != home]
+        pairs, idle = both_orders(egress, TCP), both_orders(egress, TCP)
+        wait_until(lambda: egress.is_copied(standby, pairs + idle), timeout=120)
+
+        with keeping_busy(pairs):
+            if stays_away:
+                lab.stop_process(f"{home}/kubelet")
+                try:
+                    egress.call(lambda client: client.request("DELETE", NODE_OBJECTS.path(home)))
+                    wait_until(lambda: egress.holders() == {standby}, timeout=120)
+                finally:
+                    lab.start_process(f"{home}/kubelet")
+            else:
+                lab.reregister(home, keep_pods=True, keep_pod_cidr=True)
+            wait_until(lambda: asyncio.run(all_alive(lab, home)), timeout=120)
+            egress.wait_at(home)
+        assert egress.warnings("HandoverDelayed") == []
         exchange(pairs + idle)
 
 

@@ -204,7 +204,7 @@ class Coordinator(Handover):
                 del self._arrivals[ip]
             elif arrival not in self._running and arrival.assigned.is_set():
                 del self._arrivals[ip]
-            elif arrival.peer_was_alive and arrival.peer not in self._gossip.alive:
+            elif arrival.peer_was_alive and not self._is_alive(arrival.peer):
                 arrival.deferred = False  # a handover must not delay a failover
             self._offers.get(arrival.peer, {}).pop(ip.packed, None)
 
@@ -231,7 +231,7 @@ class Coordinator(Handover):
                 continue
             present = ip in self._host.local or ip in self._assigned
             if peer := self._substitute(ip, rings) if present else self._old_owner(ip, previous.get(ip, "")):
-                self._arrivals[ip] = Arrival(ip, peer, not present, peer in self._gossip.alive)
+                self._arrivals[ip] = Arrival(ip, peer, not present, self._is_alive(peer))
                 started[peer].append(self._arrivals[ip])
         for peer, moves in started.items():
             self._running.update(moves)
@@ -245,7 +245,7 @@ class Coordinator(Handover):
         for name in candidates:
             if self._has_offered(name, ip):
                 return name
-        return candidates[0] if candidates and self._gossip.alive.issuperset(candidates) else None
+        return candidates[0] if candidates and all(map(self._is_alive, candidates)) else None
 
     def _substitute(self, ip: IPAddress, rings: Mapping[str, Ring]) -> str | None:
         """Return the Node that served a local IP while this Node was unreachable, if it offers its state."""
@@ -257,6 +257,10 @@ class Coordinator(Handover):
         )
         candidates = egress.holder, next(others, ""), (self.standbys or {}).get(egress.key, "")
         return next((name for name in candidates if self._has_offered(name, ip)), None)
+
+    def _is_alive(self, peer: str) -> bool:
+        """A deleted Node counts as lost: its agent may still gossip, but no agent accepts its requests."""
+        return peer in self._gossip.alive and peer in (self._nodes.known or {})
 
     def _has_offered(self, peer: str, ip: IPAddress) -> bool:
         return self._offers.get(peer, {}).get(ip.packed, 0.0) > time.monotonic()
@@ -273,7 +277,7 @@ class Coordinator(Handover):
         """
 
         def waiting() -> list[Arrival]:
-            if self.tunnels_follow_placement or peer not in self._gossip.alive:
+            if self.tunnels_follow_placement or not self._is_alive(peer):
                 return []
             return [move for move in moves if move.deferred and not move.cancelled]
 
