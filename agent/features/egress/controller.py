@@ -136,11 +136,8 @@ class EgressReconciler:
         return any(name not in known or known[name].strict for name in self._selecting(pod_uid))
 
     def lacks_egress_of(self, pod_uid: str) -> bool:
-        """Return whether the Pod is in a group whose Egress the Kubernetes API has not delivered yet."""
-        ignored = self._resolver.egresses.malformed
-        return any(
-            self._resolver.is_awaited(name) for name in self._selecting(pod_uid) if name not in ignored
-        )
+        """Return whether the Pod is in a group whose Egress has not arrived yet, or is unreadable."""
+        return any(map(self._resolver.is_awaited, self._selecting(pod_uid)))
 
     def _selecting(self, pod_uid: str) -> list[str]:
         pods = {each.key for each in self._resolver.interfaces if pod_uid in ("", each.pod_uid)}

@@ -332,6 +332,10 @@ async def test_a_pod_waits_while_its_group_has_arrived_and_its_egress_has_not(ag
     agent.world.groups["node1"].egress_groups["late"] = frozenset({("default", "early")})
     assert not await ips.before_traffic("")
 
+    ips.egresses.update(b'{"metadata": {"name": "late"}, "spec": {"egressIP": "unreadable"}}')
+    assert "late" in ips.egresses.malformed
+    assert not await ips.before_traffic("")
+
     spec = {"appliedTo": {"podSelector": {}}, "egressIP": "1.1.1.77", "strictEnforcement": True}
     agent.api.create(EGRESSES.path(), manifest("Egress", "late", spec))
     await eventually(lambda: ips.before_traffic(""), timeout=15)
