@@ -97,6 +97,7 @@ class FlowProgrammer:
         self._synchronized = False
         self.kept_flows = False  # whether ``synchronize`` keeps flows of the previous agent, of any round
         self._restarted = False  # vswitchd restarted and its hooks have not all run
+        self._repairing: set[str] = set()  # the changed parts; a reconnect completes an interrupted repair
         self._keeper: asyncio.Task[None] | None = None
         self._waiting_commit: asyncio.Task[CommitResult] | None = None  # has not begun, so callers share it
         self._commits: set[asyncio.Task[CommitResult]] = set()
@@ -291,7 +292,13 @@ class FlowProgrammer:
             return  # the connection finds out whether the switch is only slow
         found = await installer.dump(connection)
         if parts := await installer.changed_parts(connection, found):
+            self._repairing = parts
             await self._in_effect(await installer.apply_difference(connection, found))
+            self._record_repair()
+
+    def _record_repair(self) -> None:
+        parts, self._repairing = self._repairing, set()
+        if parts:
             self.repairs.record(parts)
 
     async def _restore(self, connection: Connection) -> None:
@@ -304,6 +311,8 @@ class FlowProgrammer:
                 await self.restoration.before_flows(connection)
             result = await self._installer.apply_difference(connection, found)
             self._revalidation.note_change()  # an interrupted commit may have been applied
+            await self.purge_cache()
+            self._record_repair()
             log.info("after the reconnect: %s", result)
 
     def _are_there(self, found: Iterable[Flow]) -> bool:

@@ -224,3 +224,13 @@ async def test_each_restart_of_vswitchd_decides_again(
         before = len(purges)
         await agent.programmer.commit()
         assert (len(purges) > before) == cache.needs_purge(net.ovs.appctl("version"))
+
+
+@pytest.mark.lab
+async def test_reconnect_purges_for_the_commit_that_it_may_have_interrupted(
+    purges: list[str], agent: Agent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cache, "needs_purge", lambda _: True)
+    await agent.programmer._connection.close()
+    await eventually(lambda: agent.programmer.has_flows, "the agent has reconnected")
+    assert purges

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from agent.datapath.openflow import bundle as bundle_module
+from agent.datapath.openflow.bundle import Bundle
 from agent.datapath.openflow.codec import actions as a
 from agent.datapath.openflow.codec import messages as msg
 from agent.datapath.pipeline import programmer as programmer_module
@@ -181,12 +183,32 @@ async def test_change_without_effect_sends_nothing(bench: Bench) -> None:
 
 async def test_changes_are_undone_while_ovs_pauses_the_monitor(bench: Bench, tmp_path: Path) -> None:
     many = tmp_path / "flows"
-    many.write_text("".join(f"table=7,priority={number},tcp,actions=drop\n" for number in range(20_000)))
+    # The matches differ, because OVS takes quadratic time to delete flows that differ only in priority.
+    many.write_text("".join(f"table=7,tcp,tp_dst={number},actions=drop\n" for number in range(20_000)))
     # The test blocks the event loop, so the updates queue up in OVS.
     parts = await bench.expect_repair(f"add-flows {many} --bundle", "mod-flows table=Output,actions=drop")
     assert parts == {"table Output", *SEVENTH}
     await eventually(lambda: int(bench.ovs.appctl("coverage/read-counter", "ofmonitor_pause")) > 0)
     assert await bench.expect_repair(f"del-flows {OURS} --strict") == SEVENTH
+
+
+async def test_repair_that_times_out_is_completed_and_reported(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ask = Bundle._ask_control
+
+    async def stall_once(bundle: Bundle, kind: msg.BundleControl):
+        if kind != msg.BundleControl.COMMIT_REQUEST:
+            return await ask(bundle, kind)
+        monkeypatch.setattr(Bundle, "_ask_control", ask)
+        with bench.ovs.vswitchd_stopped(), monkeypatch.context() as patch:
+            patch.setattr(bundle_module, "ANSWER_TIMEOUT", 0.1)
+            return await ask(bundle, kind)
+
+    monkeypatch.setattr(Bundle, "_ask_control", stall_once)
+    connection = bench.programmer._connection
+    assert await bench.expect_repair(f"del-flows {OURS} --strict") == SEVENTH
+    assert connection.is_lost
 
 
 async def test_previous_agents_flows_are_repaired_until_they_are_pruned(bench: Bench) -> None:
