@@ -21,6 +21,7 @@ from tests.docs.pages import ROOT, blocks
 from tests.support.waiting import wait_until
 
 PATIENCE = 120.0
+COMMAND_TIMEOUT = 1500.0  # seconds; `antctl migrate` takes more than ten minutes on a busy machine
 SKIP = "true"
 _COMMAND = re.compile(r"^.*<<END\n(?s:.*?)\nEND$|^(?:.*\\\n)*.+$", re.MULTILINE)
 _STATUS = re.compile(r" # exits with (\d+)")
@@ -65,7 +66,7 @@ class Reader:
             script += f"trap 'declare -p {assigned[1]} >>.variables' EXIT\n"
 
         def attempt() -> subprocess.CompletedProcess[str]:
-            done = self._start("bash", "-c", script + command, check=False, timeout=600)
+            done = self._start("bash", "-c", script + command, check=False, timeout=COMMAND_TIMEOUT)
             print(f"$ {command}\n{done.stdout[-1500:]}")
             assert done.returncode == status, f"{command}\nexited with {done.returncode}:\n{done.stdout}"
             assert text in done.stdout, f"{command}\nprinted:\n{done.stdout}"

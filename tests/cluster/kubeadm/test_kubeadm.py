@@ -42,7 +42,7 @@ def reader(cluster: Cluster) -> Reader:
     programs = [wheel.install(cluster.directory / "wheel").parent, binaries.require("kubectl").parent]
 
     def run(*command: str, check: bool, timeout: float) -> Any:
-        return cluster.gateway.run(*command, check=check, timeout=1500)  # a reboot replaces the gateway
+        return cluster.gateway.run(*command, check=check, timeout=timeout)  # a reboot replaces the gateway
 
     return Reader(cluster.directory / "reader", cluster.kubeconfig, programs, run)
 
