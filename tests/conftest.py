@@ -24,6 +24,8 @@ pytest_plugins = [
     "tests.support.virtualtime",
 ]
 
+LAB_TIMEOUT = 900  # seconds; beside a cluster on two cores, a lab test can exceed the default
+
 # CI uses fixed examples, so that its result depends only on the change. Other runs try new ones.
 settings.register_profile(
     "any machine",
@@ -72,6 +74,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             continue
         for item in concerned:
             item.add_marker(pytest.mark.skip(reason=reason))
+    for item in items:
+        if item.get_closest_marker("lab") and not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(LAB_TIMEOUT))
 
 
 @pytest.hookimpl(wrapper=True)
