@@ -21,7 +21,7 @@ from tests.docs.pages import ROOT, blocks
 from tests.support.waiting import wait_until
 
 PATIENCE = 120.0
-COMMAND_TIMEOUT = 1500.0  # seconds; `antctl migrate` takes more than ten minutes on a busy machine
+COMMAND_TIMEOUT = 1500.0  # seconds; the same as for antctl in the other cluster tests
 SKIP = "true"
 _COMMAND = re.compile(r"^.*<<END\n(?s:.*?)\nEND$|^(?:.*\\\n)*.+$", re.MULTILINE)
 _STATUS = re.compile(r" # exits with (\d+)")

@@ -183,7 +183,7 @@ async def test_change_without_effect_sends_nothing(bench: Bench) -> None:
 
 async def test_changes_are_undone_while_ovs_pauses_the_monitor(bench: Bench, tmp_path: Path) -> None:
     many = tmp_path / "flows"
-    # The matches differ, because OVS takes quadratic time to delete flows that differ only in priority.
+    # The matches differ, because OVS is much slower to delete flows that differ only in priority.
     many.write_text("".join(f"table=7,tcp,tp_dst={number},actions=drop\n" for number in range(20_000)))
     # The test blocks the event loop, so the updates queue up in OVS.
     parts = await bench.expect_repair(f"add-flows {many} --bundle", "mod-flows table=Output,actions=drop")
