@@ -48,15 +48,26 @@ def test_lab_says_that_it_needs_linux(monkeypatch) -> None:
         launch.command()
 
 
+def resolve(machine: str, python: str, *arguments: str, requirements: str = "") -> str:
+    """Returns the versions that uv chooses for a Mac. If there are none, the test fails with uv's reason."""
+    command = [
+        sys.executable, "-m", "uv", "pip", "compile", *arguments, "--no-header", "--no-annotate",
+        "--no-python-downloads", f"--python-platform={machine}-apple-darwin", f"--python-version={python}",
+    ]  # fmt: skip
+    result = subprocess.run(
+        command, cwd=ROOT, input=requirements, capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
 @pytest.mark.index
 @pytest.mark.parametrize("python", ["3.11", "3.15"])
 @pytest.mark.parametrize("machine", ["aarch64", "x86_64"])
 def test_newest_allowed_dependencies_have_wheels(machine: str, python: str) -> None:
     """pip takes the newest version even if it has to compile it, so an older wheel is not enough."""
-    resolve = [
-        sys.executable, "-m", "uv", "pip", "compile", "pyproject.toml", "--extra=store", "--extra=ui",
-        "--no-header", f"--python-platform={machine}-apple-darwin", f"--python-version={python}",
-    ]  # fmt: skip
-    newest = subprocess.check_output(resolve, cwd=ROOT, text=True)
+    newest = resolve(machine, python, "pyproject.toml", "--extra=store", "--extra=ui")
     assert "cryptography==" in newest
-    assert subprocess.check_output([*resolve, "--only-binary=:all:"], cwd=ROOT, text=True) == newest
+    # The versions are pinned, because the index can list a new release between the two requests.
+    wheels = resolve(machine, python, "-", "--only-binary=:all:", requirements=newest)
+    assert wheels.splitlines() == newest.splitlines()
